@@ -138,7 +138,7 @@ class Proposals:
         batch, self.waiting = self.waiting, []
         while batch:
             token = batch[0].sequence
-            pack, commands = make_pack(batch, self._origin)
+            pack, commands = make_pack(batch[:PACK_COMMANDS_MAX], self._origin)
             batch = batch[len(commands) :]
             self._remember(token, pack, commands)
             yield raft.Propose(token, pack)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sim.batches.trial import attempt, plan_of
+from sim.batches.trial import attempt, batch_plan
 
 SHORT = {"engine": "raft", "members": 3, "duration_ms": 4_000}
 
@@ -10,7 +10,7 @@ SHORT = {"engine": "raft", "members": 3, "duration_ms": 4_000}
 @pytest.mark.parametrize("tier", [1, 2])
 @pytest.mark.parametrize("first", range(0, 100, 10))
 def test_digests_are_equal(tier, first, monkeypatch) -> None:
-    plans = [plan_of(seed, SHORT, tier=tier) for seed in range(first, first + 10)]
+    plans = [batch_plan(seed, SHORT, tier=tier) for seed in range(first, first + 10)]
     digests = {}
     for wire in ("native", "python"):
         monkeypatch.setenv("TRINE_WIRE", wire)
