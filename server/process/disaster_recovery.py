@@ -27,7 +27,7 @@ import attrs
 from core.model.members import Member, MemberRole, from_rows, rows
 from core.node import NodeConfig
 from net.backup.snapshot import restore
-from net.disk import Disk, RealDisk
+from net.disk import Disk, DiskFull, RealDisk
 from net.journal.scan import survey
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
@@ -220,7 +220,8 @@ def _apply_all(disk: Disk, directory: str, snapshot: str) -> None:
     opened = open_member(where, _CONFIG, Metrics(), SILENT, identity=Identity(0, 0))
     try:
         driver = opened.driver
-        driver.flush_now(driver.node.now_ms)
+        if not driver.flush_now(driver.node.now_ms):
+            raise DiskFull(driver.store.path)
         driver.store.backup(snapshot)
     finally:
         opened.close()

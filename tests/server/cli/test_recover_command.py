@@ -11,11 +11,12 @@ from core.model.members import Member
 from core.model.operations import Put
 from core.node import NodeConfig
 from net.backup.snapshot import BUMP_REVISION
-from net.disk import RealDisk
+from net.disk import DiskFull, RealDisk
 from net.event_loop.driver import Synced
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
+from net.store.store import Store
 from server.configuration.config import ConfigError
 from server.configuration.preflight import preflight
 from server.process.disaster_recovery import Places, finish, is_interrupted
@@ -89,6 +90,27 @@ def test_nothing_is_changed_unless_it_is_meant(tmp_path: Path) -> None:
     assert "What is lost for good:" in told.out
     assert told.out.endswith(f"Nothing was changed. To continue: trine recover {where} --yes\n")
     assert content(where) == before
+
+
+def test_a_disk_without_room_for_the_journals_writes_stops_the_recovery(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write = Store.write
+
+    def without_rows(store, batch):
+        if batch.changes:
+            raise DiskFull(store.path)
+        write(store, batch)
+
+    with monkeypatch.context() as full:
+        full.setattr(Store, "write", without_rows)
+        where = lost(tmp_path / "d")
+        command = ("recover", str(where), "--yes", "--peer-urls", "https://10.0.0.2:2380")
+        told = trine(*command)
+    assert told.code == 1
+    assert "no space left on the disk; no data is lost" in told.err
+    assert trine(*command).code == 0
+    assert keys(where)[0] == [b"/a", b"/b"]
 
 
 def test_the_new_cluster_has_one_member_and_all_it_had(tmp_path: Path) -> None:
