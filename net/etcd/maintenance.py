@@ -6,6 +6,8 @@ backup and streams it with backpressure.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from secrets import randbits
 from typing import NamedTuple
 
@@ -42,7 +44,7 @@ from net.pb import health_pb2, rpc_pb2 as pb
 from net.store.connection import is_real
 from net.store.errors import StoreClosed
 from net.store.seal import Backup
-from net.store.store import Copy, Store
+from net.store.store import Copy, Store, retire
 
 SNAPSHOT_PIECE_BYTES = 32 << 10
 SNAPSHOT_QUEUE_BYTES_MAX = 1 << 20
@@ -56,6 +58,11 @@ DIGEST_BYTES = 32
 FORMAT_HEADER = b"trine-snapshot-format"
 """Metadata of a Snapshot call: with `SQLITE_FORMAT` the member sends an SQLite file."""
 SQLITE_FORMAT = b"trine"
+_STORE_BEHIND = Failure(
+    UNAVAILABLE,
+    "etcdserver: the store lacks the newest writes; close any program that locks it, "
+    "and try the snapshot again",
+)
 DOWNGRADE_TARGET = [3, 6]
 CLUSTER_VERSION = "3.7"
 ETCD_VERSION = "3.7.0"
@@ -301,8 +308,9 @@ class Maintenance:
         def copy() -> Copy:
             made = store.vacuum_into(generation)
             # In the thread, because closing the old store would otherwise checkpoint it between
-            # two turns.
-            store.checkpoint()
+            # two turns. The copy does not depend on it, and the switch frees space.
+            with suppress(DiskFull):
+                store.checkpoint()
             return made
 
         self.jobs.append((Job("defragment", copy), self._copied))
@@ -320,6 +328,8 @@ class Maintenance:
                 "failed to defragment: the disk is full; free space and try again",
                 generation=result.generation,
             )
+            free = partial(retire, self._disk, self._directory, result.generation)
+            self.jobs.append((Job("free", free), lambda _: None))
             self._finish_defragment(NO_SPACE)
 
     def _switch(self, generation: int) -> None:
@@ -350,7 +360,10 @@ class Maintenance:
         if self.is_defragmenting:
             call.fail(Failure(UNAVAILABLE, "etcdserver: defragmenting; try the snapshot again"))
             return
-        driver.flush_now(driver.node.now_ms)
+        if not driver.flush_now(driver.node.now_ms):
+            # The snapshot would lack acknowledged writes.
+            call.fail(NO_SPACE if driver.disk_full else _STORE_BEHIND)
+            return
         self._snapshots += 1
         path = f"{self._directory}/snapshot-{self._snapshots}.tmp"
         self._delete(path)

@@ -192,11 +192,10 @@ class Driver:
     def flush_now(self, now_ms: int) -> bool:
         """Write the gathered rows to the store; return False if that must wait.
 
-        No data is lost then.
-
-        It waits while the disk is full, or while another process has locked the file.
+        It waits while the disk is full, another process has locked the file, or the store is copied
+        to its next generation, which would lack the rows. They stay in the journal and the buffer.
         """
-        if self._full.was_full and not self._may_store():
+        if self._hold_flushes or (self._full.was_full and not self._may_store()):
             return False
         try:
             return self.buffer.flush(self.store, now_ms)

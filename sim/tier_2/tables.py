@@ -1,14 +1,17 @@
-"""Reads all tables of a running member's store, without an operation on the member's disk.
+"""Reads all tables of a running member's store or backup, without an operation on its disk.
 
 It opens a copy of the files: a read of the disk itself could meet a fault that a plan meant for the
 member.
 """
 
+from collections.abc import Iterable
 from contextlib import closing
 from random import Random
 
 from core.mvcc.loading import Facts, Row
 from net.backup.facts import facts_of
+from net.backup.opening import open_source
+from net.pb import rpc_pb2 as pb
 from net.store.encrypted_disk import keyring_of
 from net.store.store import Store
 from server.process.recover import Directory
@@ -29,3 +32,12 @@ def tables_of(disk: SimDisk, store: Store) -> tuple[Facts, list[Row]]:
             return facts_of(read), [row for chunk in read.rows() for row in chunk]
     finally:
         vfs.unregister()
+
+
+def tables_in_backup(responses: Iterable[bytes]) -> tuple[Facts, list[Row]]:
+    """Return what a restore would read of the responses to Maintenance.Snapshot."""
+    data = b"".join(pb.SnapshotResponse.FromString(each).blob for each in responses)
+    path = f"{DATA}/backup"
+    with closing(open_source(path, SimDisk(Random(0)).holding({path: data}))) as source:
+        rows = [row for chunk in source.rows() for row in chunk]
+        return source.facts(), rows

@@ -2,8 +2,10 @@
 
 import hashlib
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
+import apsw
 import pytest
 
 from core.model.errors import DOWNGRADE_UNSUPPORTED
@@ -15,11 +17,13 @@ from net.backup.snapshot import restore
 from net.disk import Disk, DiskFull, RealDisk
 from net.etcd.maintenance import DIGEST_BYTES, FORMAT_HEADER, SNAPSHOT_PIECE_BYTES, SQLITE_FORMAT
 from net.event_loop.store_buffer import Pace
+from net.journal import Journal
 from net.pb import health_pb2, rpc_pb2 as pb
 from net.store.batch import Identity
 from net.store.errors import StoreClosed
 from net.store.seal import Backup
 from net.store.store import Store
+from sim.tier_2.tables import tables_in_backup
 from tests.support.grpc_world import KV, MAINTENANCE, GrpcWorld, put
 from tests.support.stores import open_store, rows_of
 
@@ -138,6 +142,28 @@ def test_a_defragment_without_room_leaves_the_store_as_it_was(
     assert world.inner.driver.store.generation == 2
 
 
+@pytest.mark.parametrize(
+    ("owner", "step", "code", "left"),
+    [(Store, "checkpoint", 0, "state-2.db"), (Journal, "append", EXHAUSTED, "state-1.db")],
+)
+def test_a_defragment_whose_copy_fills_the_disk_leaves_one_store(
+    world: GrpcWorld, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owner, step, code, left
+) -> None:
+    client = world.connect()
+    client.call(KV + "Put", put(b"a"))
+
+    def full(*_: object, **__: object) -> None:
+        raise DiskFull(step)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(owner, step, full)
+        heard = client.ask(MAINTENANCE + "Defragment", pb.DefragmentRequest())
+        world.settle(20)
+    assert heard.status[0] == code
+    assert [each.name for each in tmp_path.glob("state-*.db")] == [left]
+    assert len(rows_of(world.inner.driver.store)) == 1
+
+
 def test_a_client_that_disconnects_does_not_stop_a_defragmentation(world: GrpcWorld) -> None:
     client = world.connect()
     client.send(client.begin(MAINTENANCE + "Defragment"), pb.DefragmentRequest(), ended=True)
@@ -197,6 +223,20 @@ def test_a_snapshot_is_refused_while_the_store_is_rewritten(world: GrpcWorld) ->
     told = client.refused(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
     assert told == (UNAVAILABLE, "etcdserver: defragmenting; try the snapshot again")
     world.maintenance.is_defragmenting = False
+
+
+def test_a_snapshot_is_refused_while_a_lock_keeps_writes_out_of_the_store(world: GrpcWorld) -> None:
+    client = world.connect()
+    with closing(apsw.Connection(world.inner.driver.store.path)) as other:
+        other.execute("BEGIN IMMEDIATE")
+        client.call(KV + "Put", put(b"a"))
+        code, text = client.refused(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
+    assert code == UNAVAILABLE
+    assert "the store lacks the newest writes" in text
+    heard = client.ask(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
+    world.settle(20)
+    assert heard.status == (0, "")
+    assert tables_in_backup(heard.messages())[0].revision == 2
 
 
 def test_a_snapshot_is_trines_own_file_if_the_client_requests_it(
