@@ -6,7 +6,7 @@ clients saw of it. Members with a damaged disk or another cluster's log are not 
 It also records in which states members meet rare events, for `sim.batches.guide`.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -134,6 +134,23 @@ class Audit:
             is_idle = life.driver.buffer.due_at_ms() is None and not life.node.has_work()
             for words in self._reference.compare_store(facts, rows, is_idle=is_idle):
                 self._report(number, "INV-SAME-TABLES", f"stores at index {facts.index} {words}")
+
+    def backup_check(self, number: int) -> Callable[[Facts, Iterable[Row]], None]:
+        """Return the check of a snapshot that a client requests from a member now."""
+        life = self._lives.get(number)
+        revision = 0 if life is None else life.node.state.revision
+
+        def check(facts: Facts, rows: Iterable[Row]) -> None:
+            if life is None or life is not self._lives.get(number):
+                return
+            sends = f"sends a backup of index {facts.index} with"
+            if facts.revision < revision:
+                words = f"{sends} revision {facts.revision}, and had applied {revision} before"
+                self._report(number, "INV-SAME-TABLES", words)
+            for words in self._reference.compare_backup(facts, rows):
+                self._report(number, "INV-SAME-TABLES", f"{sends} {words}")
+
+        return check
 
     def end(self, log: Sequence[Logged]) -> None:
         """Compare what the log's commands changed with the model."""

@@ -1,6 +1,7 @@
 """The state after each index, as the first member that applied it had it.
 
     INV-SAME-TABLES      a store, and a state loaded from it, have all tables of that state
+                         (a client's backup: all that etcd's format holds of them)
     INV-APPLY-AS-MODEL   each command changes what it changes in the checkers' model of etcd
 
 The state's hash covers neither alarms, the account, generations of leases nor superseded versions.
@@ -15,7 +16,7 @@ from core.apply.machine import Applied, plain
 from core.auth import users
 from core.events.effects import Effect
 from core.events.inputs import Committed
-from core.management.database import all_stored
+from core.management.database import all_stored, without_management
 from core.model import members
 from core.model.operations import DeleteRange, Put, Txn
 from core.mvcc.loading import Facts, Row
@@ -91,11 +92,8 @@ class Reference:
         known = self._known.get(facts.index)
         if known is None:
             return
-        tables = _Tables(
-            sorted(facts.leases), sorted(facts.alarms), sorted(facts.members), sorted(facts.auth)
-        )
         yield from _differences(_meta(facts, facts.term), known.meta)
-        yield from _differences(tables, known.tables)
+        yield from _differences(_stored(facts), known.tables)
         made = {row[0]: row for row in self._rows[: known.meta.change_count]}
         needed = _visible(made.values(), known.meta.compact_revision)
         for row in rows:
@@ -108,6 +106,20 @@ class Reference:
             needed.discard(row[0])
         for number in sorted(needed):
             yield f"no change {made[number]!r:.200}"
+
+    def compare_backup(self, facts: Facts, rows: Iterable[Row]) -> Iterator[str]:
+        """Compare a snapshot in etcd's format, whose changes have no numbers."""
+        known = self._known.get(facts.index)
+        if known is None:
+            return
+        yield from _differences(_etcd_meta(_meta(facts, facts.term)), _etcd_meta(known.meta))
+        yield from _differences(_etcd_tables(_stored(facts)), _etcd_tables(known.tables))
+        made = {(*row[1:6], *row[7:]): row for row in self._rows[: known.meta.change_count]}
+        needed = _visible(made.values(), known.meta.compact_revision)
+        for row in rows:
+            if made.pop((*row[1:6], *row[7:]), None) is None:
+                yield f"the change {row!r:.200}, which was never made"
+        yield from (f"no change {row!r:.200}" for row in made.values() if row[0] in needed)
 
     def compare_model(self, log: Sequence[Logged]) -> Iterator[tuple[Logged, str]]:
         """Apply the log to the model, and yield the first command that changed something else."""
@@ -157,6 +169,32 @@ def _tables(state: State) -> _Tables:
         sorted(state.alarms),
         sorted(members.rows(state.members, state.removed)),
         sorted([*users.rows(state.auth), *all_stored(state.management)]),
+    )
+
+
+def _stored(facts: Facts) -> _Tables:
+    return _Tables(
+        sorted(facts.leases), sorted(facts.alarms), sorted(facts.members), sorted(facts.auth)
+    )
+
+
+def _etcd_meta(meta: _Meta) -> _Meta:
+    return _Meta(meta.term, meta.revision, max(0, meta.compact_revision), 0, 0)
+
+
+def _etcd_tables(tables: _Tables) -> _Tables:
+    """Return what etcd's format holds of the tables."""
+    listed, removed = members.from_rows(tables.members)
+    roles = {False: members.MemberRole.VOTER, True: members.MemberRole.STAND_BY}
+    kept = {
+        at: members.Member(at, each.name, each.peer_urls, each.client_urls, roles[each.is_learner])
+        for at, each in listed.items()
+    }
+    return _Tables(
+        [(lease, ttl_s, 0) for lease, ttl_s, _ in tables.leases],
+        tables.alarms,
+        sorted(members.rows(kept, removed)),
+        list(without_management(tables.auth)),
     )
 
 

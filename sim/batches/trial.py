@@ -56,7 +56,7 @@ def batch_plan(
     seed: int, overrides: Mapping[str, Json], *, off: tuple[str, ...] = (), tier: int = 1
 ) -> Plan:
     """Return the plan for a seed as batches draw it: mostly on Raft, seldom with a large store."""
-    plan = plan_of(seed, with_extras(seed, varied(seed, overrides)), off=off, tier=tier)
+    plan = plan_of(seed, with_extras(seed, varied(seed, overrides), tier=tier), off=off, tier=tier)
     return with_encryption(plan, overrides) if tier == 2 else plan
 
 

@@ -47,6 +47,8 @@ KEEPALIVE_TIMEOUT_MS = 1_500
 NO_LEADER = "etcdserver: no leader"
 """The error that ends a stream which requires a leader, after the cluster had none for too long."""
 
+Inspect = Callable[[list[bytes]], None]
+"""Gets the responses of a call that has succeeded."""
 Then = Callable[[Result], None]
 
 
@@ -151,11 +153,14 @@ class _Asked:
     op: Op
     then: Then | None
     answers: list[bytes] = field(factory=list[bytes])
+    inspect: Inspect | None = None
 
     def message(self, data: bytes) -> None:
         self.answers.append(data)
 
     def ended(self, code: int, text: str) -> None:
+        if code == 0 and self.inspect is not None:
+            self.inspect(self.answers)
         self.settle(result(self.op, self.answers) if code == 0 else refusal(code, text))
 
     def settle(self, told: Result) -> None:
@@ -243,6 +248,8 @@ class WireEndpoint:
         self._turn = 0
         self._asked = 0
         self._dialled = 0
+        self.inspector: Callable[[int, Op], Inspect | None] = lambda _member, _op: None
+        """Returns the check of an operation's responses, when it is sent to a member."""
         self.open_asks = 0
         """Number of operations without a result."""
         self.numbers: dict[tuple[str, int], tuple[int, Op]] = {}
@@ -261,7 +268,7 @@ class WireEndpoint:
             then(told)
 
         self.open_asks += 1
-        asked = _Asked(op, answered)
+        asked = _Asked(op, answered, inspect=self.inspector(member, op))
         if isinstance(op, Admin) and op.what in TARGETED:
             op = op._replace(target=self._ids(op.target))
         path, data = request(op)

@@ -7,6 +7,7 @@ Each extra has a random stream and clients of its own, so it changes no other it
     edges       requests at limits, long reads, hashes (`sim.workloads.edges`)
     quota       an operator compacts and clears alarms, so that a small quota is reached often
     elections   leaders fall one after another, each before its first commit or soon after
+    copies      a member returns and needs a snapshot, amid writes, defragmentations and backups
 
 "elections" has the shape of figure 8 of the Raft paper: a leader falls with entries that few
 members have, and the next one finds them on a majority before an entry of its own. With spare
@@ -16,7 +17,7 @@ machines clients request membership changes meanwhile, as in the bug of 2015 in 
 from collections.abc import Iterator
 from random import Random
 
-from sim.histories.ops import Json, Put, to_json
+from sim.histories.ops import Admin, Json, Op, Put, to_json
 from sim.plans.fault_kinds import LEADER
 from sim.plans.plan import APART, Item, Options
 from sim.workloads import edges, regrant, streams
@@ -25,10 +26,11 @@ from sim.workloads.pace import Pace
 
 _SETTLED_MS = 6_500
 """A leader changes the members only after they were connected for five seconds."""
+_ELECTED_MS = 2_200
 _OPERATIONS = 500
 """A longer plan gets the items of an extra again for each so many operations."""
 _ROUND_MS = 9_000
-"""Mean time between two series of elections."""
+"""Mean time between two series of elections, or of copies."""
 
 
 def extra_items(seed: int, options: Options, pace: Pace, prefix: str) -> list[Item]:
@@ -47,6 +49,9 @@ def extra_items(seed: int, options: Options, pace: Pace, prefix: str) -> list[It
             first_ms = min(_SETTLED_MS, options.duration_ms // 2)
             for begin_ms in range(first_ms, options.duration_ms, _ROUND_MS):
                 items += _elections(chance, options, begin_ms + chance.randrange(2_000))
+        elif name == "copies":
+            for begin_ms in range(_ELECTED_MS, options.duration_ms, _ROUND_MS):
+                items += _copies(chance, options, begin_ms)
         else:
             intents, count = clients[name]
             count *= max(1, options.operations // _OPERATIONS)
@@ -70,9 +75,8 @@ def _elections(chance: Random, options: Options, time_ms: int) -> Iterator[Item]
     # A leader refuses most changes while a member is missing, which a transfer avoids.
     is_handed_over = is_rushed and chance.random() < 0.5
     for place in range(8):
-        op = to_json(Put("f/8", f"{time_ms}.{place}".ljust(150, "-")))
-        args = {"op": op, "member": chance.randrange(options.members), APART: True}
-        yield Item(max(0, time_ms + (place - 6) * step_ms), "client", 0, "script.ask", args)
+        put = Put("f/8", f"{time_ms}.{place}".ljust(150, "-"))
+        yield _ask(max(0, time_ms + (place - 6) * step_ms), put, chance.randrange(options.members))
     yield _fault(
         time_ms,
         "new_leaders",
@@ -95,6 +99,27 @@ def _elections(chance: Random, options: Options, time_ms: int) -> Iterator[Item]
     if is_rushed:
         spare, ms = chance.randrange(options.spares), 600 if is_handed_over else 2_500
         yield _fault(time_ms, "member_rush", spare=spare, ms=ms)
+
+
+def _copies(chance: Random, options: Options, time_ms: int) -> Iterator[Item]:
+    """Yield one series. Slow disks make the copies of a store last long enough to overlap."""
+    away, back_ms = chance.randrange(options.members), time_ms + 1_500
+    yield _fault(time_ms, "crash", member=away, down_ms=back_ms - time_ms, survival="all")
+    for at_ms in range(time_ms, back_ms + 1_000, 80):
+        yield _ask(at_ms, Put(f"f/{at_ms % 3}", str(at_ms)), (away + 1) % options.members)
+    for member in range(options.members):
+        yield _fault(back_ms - 400, "snapshot", member=member)
+        slow_ms = chance.choice((20, 80, 200))
+        yield _fault(back_ms - 300, "slow_disk", member=member, operation_ms=slow_ms, ms=2_500)
+        for what, share in (("defragment", 0.9), ("defragment", 0.4), ("snapshot", 0.4)):
+            if chance.random() < share:
+                late_ms = chance.randrange(2_000) if member == away else chance.randint(-300, 500)
+                yield _ask(back_ms + late_ms, Admin(what), member)
+
+
+def _ask(time_ms: int, op: Op, member: int) -> Item:
+    args = {"op": to_json(op), "member": member, APART: True}
+    return Item(time_ms, "client", 0, "script.ask", args)
 
 
 def _fault(time_ms: int, name: str, **args: Json) -> Item:

@@ -31,6 +31,8 @@ _LARGE_SHAPE: Final[Mapping[str, Json]] = {
 """Few operations, as each reads or writes a hundred keys and more."""
 _EXTRAS: Final = {"streams": 0.3, "regrant": 0.25, "edges": 0.3, "quota": 0.08, "elections": 0.25}
 """Share of the plans with each extra."""
+_COPIES: Final = 0.25
+"""Share of tier 2's plans with the extra "copies". Tier 1 has no files to copy."""
 _SLICES: Final = (0, 0, 0, 2, 3, 8)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
 
@@ -48,7 +50,7 @@ def varied(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:
     return {**drawn, **given}
 
 
-def with_extras(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:
+def with_extras(seed: int, given: Mapping[str, Json], *, tier: int = 1) -> dict[str, Json]:
     """Return the given options, with the extras and slices that a batch draws for the seed.
 
     A planted bug names its own, and a large store is there for the shipped limits.
@@ -65,4 +67,6 @@ def with_extras(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:
             drawn.update(members=chance.choice((3, 3, 4, 5)), spares=chance.choice((0, 2, 2)))
         else:
             extras.remove("elections")
+    if tier == 2 and "faults" not in given and chance.random() < _COPIES:
+        extras.append("copies")
     return {**drawn, **given}

@@ -16,7 +16,7 @@ RAFT_ENGINES: Final = ("raft", "pysyncobj")
 In "pysyncobj" that library makes Raft's decisions.
 """
 
-EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections")
+EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections", "copies")
 """What a plan can have beside its workload and its faults: `sim.generation.extras`."""
 APART: Final = "apart"
 """A flag among the arguments of a client's item: a new client performs it, beside the others."""

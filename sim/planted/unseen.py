@@ -18,7 +18,10 @@ from core.mvcc.changelog import ChangeLog, Entry
 from core.mvcc.loading import Facts, Row
 from core.mvcc.quota import cost_of
 from core.mvcc.state import State
+from net.backup import etcd_snapshot
+from net.backup.facts import facts_in
 from net.disk import Disk
+from net.event_loop.driver import Driver
 from net.event_loop.driver_io import Io, PeerMessage
 from net.event_loop.outbox import Outbox
 from net.event_loop.store_buffer import StoreBuffer
@@ -29,7 +32,7 @@ from net.raft.rules import RaftRules
 from net.store import schema, seal
 from net.store.connection import Database
 from sim.environment.swapping import swapped
-from sim.histories.ops import Admin, Compact, Delete, Json, Put, Range, Txn
+from sim.histories.ops import Admin, Compact, Delete, Grant, Json, Put, Range, Txn
 from sim.plans.plan import Plan
 from sim.planted.bug import Catalogue, Planter, ask, fault, script
 
@@ -42,13 +45,25 @@ _RESTART = fault(1_500, "crash", member=1, down_ms=50, survival="all")
 
 
 def _bug(
-    klass: str, directed: Callable[[], Plan], options: dict[str, Json], *, tier: int = 1
+    klass: str,
+    directed: Callable[[], Plan],
+    options: dict[str, Json],
+    *,
+    tier: int = 1,
+    budget: int = 4,
 ) -> Callable[[Planter], Planter]:
     """Add a bug whose random plans are short."""
     shape: dict[str, Json] = {"operations": 60, "duration_ms": 10_000, "members": 3, "mix": []}
     check = klass.partition("/")[0]
     return UNSEEN.bug(
-        check, row=0, budget=4, tier=tier, off=(), klass=klass, directed=directed, **shape | options
+        check,
+        row=0,
+        budget=budget,
+        tier=tier,
+        off=(),
+        klass=klass,
+        directed=directed,
+        **shape | options,
     )
 
 
@@ -83,6 +98,68 @@ def defragmentation_drops_the_alarms() -> Generator[None]:
             copy(source, path, sync)
 
     with swapped(seal, "copy_tables", partly):
+        yield
+
+
+@_bug(
+    "convergence/INV-SAME-TABLES",
+    script(
+        fault(0, "transfer", member=0),
+        fault(80, "crash", member=2, down_ms=1_900, survival="all"),
+        *_PUTS,
+        fault(600, "snapshot", member=0),
+        fault(1_000, "slow_disk", member=0, operation_ms=400, ms=2_000),
+        ask(1_400, Grant(7, 600), client=1),
+        ask(1_600, Admin("defragment"), client=2),
+        ask(4_000, Put("k", "later")),
+        engine="raft",
+        end_ms=5_000,
+    ),
+    {"engine": "raft", "extras": ["copies"], "faults": []},
+    tier=2,
+    budget=0,
+)
+def snapshots_flush_into_the_replaced_store() -> Generator[None]:
+    """A leader that is defragmented writes to its old store when a member needs a snapshot."""
+    flush = Driver.flush_now
+
+    def regardless(self: Driver, now_ms: int) -> bool:
+        with swapped(self, "_hold_flushes", False):
+            return flush(self, now_ms)
+
+    with swapped(Driver, "flush_now", regardless):
+        yield
+
+
+@_bug(
+    "convergence/INV-SAME-TABLES",
+    script(ask(100, Grant(7, 600)), ask(500, Admin("snapshot")), members=1),
+    {"workload": "admin+lease", "members": 1},
+    tier=2,
+)
+def backups_lack_the_leases() -> Generator[None]:
+    """A client's snapshot has no leases, so that its keys never expire after a restore."""
+
+    def leaseless(database: Database) -> Facts:
+        return evolve(facts_in(database), leases=())
+
+    with swapped(etcd_snapshot, "facts_in", leaseless):
+        yield
+
+
+@_bug(
+    "convergence/INV-SAME-TABLES",
+    script(*_PUTS, *(ask(450, Admin("snapshot"), client=n, member=n) for n in range(3)), seed=2),
+    {"workload": "admin", "members": 1},
+    tier=2,
+)
+def backups_lack_the_newest_writes() -> Generator[None]:
+    """A client's snapshot is made without the writes that are only in the journal."""
+
+    def unflushed(_self: Driver, _now_ms: int) -> bool:
+        return True
+
+    with swapped(Driver, "flush_now", unflushed):
         yield
 
 

@@ -113,6 +113,8 @@ class Machine:
     is_mixed: bool = field(default=False, kw_only=True)
     """Whether journal and store are from different backups. The member must then refuse to
     serve."""
+    has_files: bool = field(default=False, init=False)
+    """Whether an operator's last change left files on the disk."""
     files_of: "Machine | None" = field(default=None, init=False, repr=False)
     """The machine whose data directory is on this disk, if it is another one."""
     is_refused: bool = False
@@ -262,6 +264,7 @@ class Machine:
         if not self.is_folded:
             return False
         self.disk = self.disk.holding(files)
+        self.has_files = bool(files)
         self.journal = self.files_of = None
         self.is_damaged = self.is_refused = self.is_mixed = False
         self._last_index = self._held_index = 0

@@ -10,10 +10,12 @@ trio runs ready tasks in random order; `sim/tier_2/clock.py` seeds it by a priva
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterator
+from contextlib import suppress
 from functools import partial
 from random import Random
 from typing import Final
 
+import apsw
 import trio
 
 from core.model.ids import Index
@@ -27,7 +29,7 @@ from server.process.identity import cluster_id
 from server.process.platform import GRACE_MS, Running
 from sim.audit.durability import Platter
 from sim.audit.members import Audit
-from sim.client_wire.connections import WatchStream, WireEndpoint
+from sim.client_wire.connections import Inspect, WatchStream, WireEndpoint
 from sim.consensus.engines import domain_of, engine_of, founders, kind_of
 from sim.consensus.ledger import Ledger
 from sim.consensus.raft_checker import RaftChecker
@@ -52,7 +54,7 @@ from sim.tier_2.machine import Machine
 from sim.tier_2.moments import Moments
 from sim.tier_2.peers import SimPeers
 from sim.tier_2.platform import Traits, collecting_nothing, configured, members_by_number
-from sim.tier_2.tables import tables_of
+from sim.tier_2.tables import tables_in_backup, tables_of
 
 CLUSTER_ID: Final = 0xC1
 MEMBER_ID: Final = 1
@@ -111,6 +113,7 @@ class Tier2Cluster(Disks, Directories2):
             is_damaged=self._is_damaged,
         )
         self.endpoint = WireEndpoint(world, self._dial, lambda number: MEMBER_ID + number)
+        self.endpoint.inspector = self._audit_backup
         self.log = CommonLog(world, self.endpoint.numbers, apart=self.truth.apart, audit=self.audit)
         self.truth.on_fork = self.log.begin_anew
         self.buggify = Buggify(world, options)
@@ -332,13 +335,21 @@ class Tier2Cluster(Disks, Directories2):
         if machine.serves and not machine.is_damaged and not store.is_closed:
             self.audit.stored(machine.number, *tables_of(machine.disk, store))
 
+    def _audit_backup(self, member: int, op: Op) -> Inspect | None:
+        if not isinstance(op, Admin) or op.what != "snapshot":
+            return None
+        check = self.audit.backup_check(member)
+        return lambda responses: check(*tables_in_backup(responses))
+
     def ended(self, machine: Machine, disk: SimDisk) -> None:
         """Check that a member that ended by itself had a reason, such as a failed disk."""
         self.world.mark("member ended itself")
         is_member = (machine.files_of or machine).number in self.provision.members()
         has_reason = disk.injected or machine.is_damaged or machine.is_mixed
         if machine.is_refused and "no space left" in machine.fatal:
-            has_reason = has_reason or machine.traits.keys.lacks_room(self.world, disk)
+            # An empty data directory has no reserve yet, and cannot be created on a full disk.
+            is_new = machine.journal is None and not machine.has_files
+            has_reason = has_reason or is_new or machine.traits.keys.lacks_room(self.world, disk)
         if is_member and not has_reason:
             self.faults.append(f"member {machine.number} ended by itself: {machine.fatal}")
 
@@ -529,6 +540,7 @@ def live(world: World, options: Options, script: Callable[[Tier2Cluster], Awaita
     seed_scheduler(f"{world.seed}/trio")
     cluster = Tier2Cluster(world, options)
     faultpoint.install(cluster.passed)
+    foreign = set(apsw.connections())
     try:
         with (
             members_by_number(),
@@ -539,3 +551,7 @@ def live(world: World, options: Options, script: Callable[[Tier2Cluster], Awaita
     finally:
         faultpoint.install(None)
         world.forget()
+        # Killed members leave copies open, and the collector would take their VFS apart first.
+        for connection in set(apsw.connections()) - foreign:
+            with suppress(PowerLost, OSError, apsw.Error):
+                connection.close()

@@ -16,7 +16,7 @@ SHORT = {"engine": "raft", "members": 3, "operations": 30, "duration_ms": 12_000
 
 
 def test_batches_draw_every_extra_and_small_slices() -> None:
-    plans = [batch_plan(seed, {"operations": 1}) for seed in range(60)]
+    plans = [batch_plan(seed, {"operations": 1}, tier=1 + seed % 2) for seed in range(60)]
     assert {name for plan in plans for name in plan.options.extras} == set(EXTRAS)
     assert {plan.options.slices for plan in plans} == {0, 2, 3, 8}
     done = {item.do for plan in plans for item in plan.items}
