@@ -107,6 +107,8 @@ class Audit:
             wrong = life.quota.admitted(given, effects)
         else:
             life.quota.proposed(effects)
+            if type(given) is inputs.Lost or type(given) is inputs.Refused:
+                life.quota.given_up(given.sequences)
             if type(given) is not inputs.Refused or given.sequences:
                 self._note_state(type(given).__name__, life.driver)
             if type(given) is inputs.Installed:

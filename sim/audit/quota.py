@@ -24,8 +24,8 @@ class QuotaRules:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._alarms = set(node.state.alarms)
-        self._has_proposed = False
-        """Whether the member proposed an alarm since it last applied one."""
+        self._raising: set[int] = set()
+        """The member's proposals that raise an alarm and have no outcome yet."""
 
     def installed(self) -> None:
         """Continue with the alarms of a snapshot."""
@@ -33,8 +33,13 @@ class QuotaRules:
 
     def proposed(self, effects: Sequence[Effect]) -> None:
         """Note an alarm among the effects of a step."""
-        if any(type(each) is Propose and type(each.command) is AlarmSet for each in effects):
-            self._has_proposed = True
+        for each in effects:
+            if type(each) is Propose and type(each.command) is AlarmSet and each.command.raised:
+                self._raising.add(each.sequence)
+
+    def given_up(self, sequences: Sequence[int]) -> None:
+        """Note proposals that were lost or refused."""
+        self._raising.difference_update(sequences)
 
     def admitted(self, given: CommandReceived, effects: Sequence[Effect]) -> Iterator[str]:
         """Check the step that admitted or refused a command."""
@@ -55,7 +60,8 @@ class QuotaRules:
         for proposed, (answer, _, _) in zip(given.commands, done, strict=False):
             command = plain(proposed.command)
             if type(command) is AlarmSet and type(answer) is not Failure:
-                self._has_proposed = False
+                if proposed.id.origin == self._node.config.origin:
+                    self._raising.discard(proposed.id.sequence)
                 change = self._alarms.add if command.raised else self._alarms.discard
                 change((command.member, command.kind))
             elif self._alarms or answer == NO_SPACE:
@@ -73,7 +79,7 @@ class QuotaRules:
 
     def _is_alarmed(self) -> bool:
         own = (self._node.config.member_id, AlarmKind.NOSPACE)
-        return self._has_proposed or own in self._alarms
+        return bool(self._raising) or own in self._alarms
 
 
 def _added_bytes(command: Command | Operation) -> int:
