@@ -152,7 +152,7 @@ def outcome(cell: Cell, code: int, directory: Path) -> Done:
         return Done(cell, HARNESS)
     rows = cast(list[dict[str, Any]], results["findings"])
     notes = cast(list[str], results["notes"])
-    classes = tuple(f"{row['workload']}:{row['klass']}" for row in rows)
+    classes = tuple(f"{row['workload']}:{row['class']}" for row in rows)
     calls = sum(int(row["count"]) for row in results["rows"] if row["check"] == "linear")
     return Done(cell, _WORDS.get(code, HARNESS), calls, classes, tuple(notes))
 

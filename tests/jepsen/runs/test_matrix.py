@@ -7,8 +7,10 @@ from typing import Any
 
 import pytest
 
+from jepsen.checkers.verdict import _finding_json
 from jepsen.runs.matrix import FAILED, HARNESS, PASSED, Cell, Done, Matrix
 
+FINDING = Finding("register", "linear", "linear/stale-read", "reads are fresh", "one was not")
 RUN = """
 import json, pathlib, sys
 told = dict(word[2:].split("=", 1) for word in sys.argv[1:])
@@ -16,7 +18,7 @@ out = pathlib.Path(told["out"])
 out.mkdir()
 if told["nemesis"] == "clock":
     sys.exit("no clocks here")
-broken = [{"workload": "register", "klass": "linear/stale-read"}] * (told["nemesis"] == "kill")
+broken = json.loads(FINDINGS) * (told["nemesis"] == "kill")
 rows = [{"check": "linear", "count": 40}, {"check": "watch", "count": 7}]
 (out / "results.json").write_text(
     json.dumps({"findings": broken, "notes": [told["rate"]], "rows": rows})
@@ -28,7 +30,8 @@ sys.exit(len(broken))
 @pytest.fixture
 def run(tmp_path: Path) -> list[str]:
     """Return the command of a fake run: it fails under "kill", and cannot run under "clock"."""
-    (tmp_path / "run.py").write_text(RUN)
+    findings = json.dumps([_finding_json(FINDING)])
+    (tmp_path / "run.py").write_text(RUN.replace("FINDINGS", repr(findings)))
     return [sys.executable, str(tmp_path / "run.py")]
 
 
