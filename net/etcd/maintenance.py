@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from attrs import define
 
+from core.cluster.joining import has_joined
 from core.model.errors import (
     DOWNGRADE_BAD_FORMAT,
     DOWNGRADE_BAD_TARGET,
@@ -62,6 +63,11 @@ _STORE_BEHIND = Failure(
     UNAVAILABLE,
     "etcdserver: the store lacks the newest writes; close any program that locks it, "
     "and try the snapshot again",
+)
+_NOT_JOINED = Failure(
+    UNAVAILABLE,
+    "etcdserver: this member has not received the cluster's data yet; "
+    "take the snapshot from another member",
 )
 DOWNGRADE_TARGET = [3, 6]
 CLUSTER_VERSION = "3.7"
@@ -223,7 +229,7 @@ class Maintenance:
         return bool(self._sending)
 
     def close(self) -> None:
-        """Discard all snapshots under way and free their files."""
+        """Discard all snapshots under way and free their files. No job may run meanwhile."""
         for call in list(self._sending):
             self.ended(call)
         for job, _ in self.jobs:
@@ -359,6 +365,9 @@ class Maintenance:
         driver = self._driver
         if self.is_defragmenting:
             call.fail(Failure(UNAVAILABLE, "etcdserver: defragmenting; try the snapshot again"))
+            return
+        if not has_joined(driver.node.state, driver.node.config, driver.engine.role.leader):
+            call.fail(_NOT_JOINED)
             return
         if not driver.flush_now(driver.node.now_ms):
             # The snapshot would lack acknowledged writes.

@@ -213,13 +213,11 @@ class ClientPort:
     def close(self) -> None:
         """Stop the helper threads; requested syncs are completed first."""
         with ExitStack() as ends:
-            if self._peers is not None:
-                # Callbacks run in reverse order: no job of the peers runs any more when they are
-                # closed.
-                ends.callback(self._peers.close)
-            for helper in (self._password_jobs, self._jobs, self._syncer, self._maintenance):
-                if helper is not None:
-                    ends.callback(helper.close)
+            # They are closed in reverse order: the threads first, then what their jobs use.
+            users = (self._peers, self._maintenance)
+            for part in (*users, self._password_jobs, self._jobs, self._syncer):
+                if part is not None:
+                    ends.callback(part.close)
 
     # The reactor's application.
 

@@ -1,6 +1,8 @@
 """The Maintenance service: status, hashes, defragmentation, snapshots."""
 
 import hashlib
+import threading
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -23,6 +25,7 @@ from net.store.batch import Identity
 from net.store.errors import StoreClosed
 from net.store.seal import Backup
 from net.store.store import Store
+from net.transport.syncer import Jobs
 from sim.tier_2.tables import tables_in_backup
 from tests.support.grpc_world import KV, MAINTENANCE, GrpcWorld, put
 from tests.support.stores import open_store, rows_of
@@ -252,6 +255,25 @@ def test_a_snapshot_is_trines_own_file_if_the_client_requests_it(
     assert {piece.version for piece in pieces} == {""}
     (tmp_path / "saved").write_bytes(b"".join(piece.blob for piece in pieces))
     assert snapshot.status(str(tmp_path / "saved")).revision == 2
+
+
+def test_a_stop_waits_for_the_step_of_a_snapshot_and_then_ends_it(tmp_path: Path) -> None:
+    world, is_saving, ended = GrpcWorld(tmp_path), threading.Event(), []
+
+    def endless(_store: Store, _disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
+        try:
+            while True:
+                is_saving.set()
+                time.sleep(0.3)
+                yield
+        finally:
+            ended.append(path)
+
+    world.maintenance._saving, world.port._jobs = endless, Jobs("jobs", lambda: None)
+    world.connect().ask(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
+    assert is_saving.wait(30)
+    world.close()
+    assert len(ended) == 1
 
 
 def failing(error: Exception | SavingFailed) -> Saving:
