@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from jepsen.checkers.verdict import _finding_json
+from jepsen.checkers.verdict import Finding, _finding_json
 from jepsen.runs.matrix import FAILED, HARNESS, PASSED, Cell, Done, Matrix
 
 FINDING = Finding("register", "linear", "linear/stale-read", "reads are fresh", "one was not")
