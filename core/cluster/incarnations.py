@@ -113,10 +113,13 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
         # It cannot read the entry that names any directory, this member's own included.
         return Verdict.TOO_OLD if named or own.standing == Standing.SETTLED else Verdict.COUNTS
     is_known = met is not None and met.incarnation == claim.incarnation
-    if claim.has_leader and claim.standing >= Standing.UNNAMED:
-        if own.standing == Standing.FOUNDING and not is_known:
+    if claim.standing >= Standing.UNNAMED:
+        is_unused = own.standing == Standing.FOUNDING
+        if claim.has_leader and is_unused and not is_known:
             return Verdict.YIELDS
-        if outlook.begins_alone and member is None:
+        # Before its first election it has nothing to lose, so the caller needs no quorum. It would
+        # otherwise take writes that are lost once that quorum returns.
+        if outlook.begins_alone and member is None and (claim.has_leader or is_unused):
             return Verdict.YIELDS
     if own.standing == Standing.EMPTY:
         return Verdict.COUNTS

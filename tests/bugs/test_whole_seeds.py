@@ -94,6 +94,10 @@ def test_a_member_that_began_alone_joins_members_that_it_first_met_without_a_lea
     assert not found("alone_beside_an_election")
 
 
+def test_a_member_that_began_alone_takes_no_write_while_its_cluster_has_no_quorum() -> None:
+    assert not found("alone_without_a_quorum")
+
+
 def test_a_member_goes_on_after_a_snapshot_that_the_disk_had_no_room_for() -> None:
     """The snapshot's unfinished query kept its lock, and the next checkpoint ended the member."""
     assert not found("snapshot_on_a_full_disk")

@@ -148,6 +148,14 @@ def test_a_member_that_began_alone_yields_to_the_cluster_that_knows_its_address(
     assert judge(Outlook(alone, 9, mine, begins_alone=True), PEER, without, None) is not YIELDS
 
 
+def test_before_its_first_election_it_also_yields_to_a_cluster_without_a_quorum() -> None:
+    mine, theirs = Claim(100, [1], standing=Standing.FOUNDING), claim(has_leader=False)
+    assert judge(Outlook({}, 0, mine, begins_alone=True), PEER, theirs, None) is YIELDS
+    assert judge(Outlook({}, 0, mine), PEER, theirs, None) is not YIELDS
+    empty = theirs._replace(standing=Standing.EMPTY)
+    assert judge(Outlook({}, 0, mine, begins_alone=True), PEER, empty, None) is not YIELDS
+
+
 def test_a_member_that_joins_talks_with_all() -> None:
     joins = outlook(EMPTY, named=201, leads=False)
     assert judge(joins, PEER, claim(lineage=5), Met(1, 1)) is COUNTS
