@@ -47,6 +47,7 @@ from server.http.documents import (
 from server.management.tables import ManagementError
 from server.trust import tokens
 from server.trust.authority import YEAR_S, fingerprint, is_signed, private_text, read_public
+from server.trust.client_keys import certification
 from server.trust.errors import TrustError
 from server.trust.join_token import JoinToken, claim_of, hash_of
 from server.trust.keeper import Keeper, Parts
@@ -196,7 +197,7 @@ class TrustService:
         if known is not None and (known.member or known.name != name):
             raise TrustError(f"{name}.key is the key of {known.name}: use another directory")
         row = TrustedKey(fingerprint(key), name, expires=now_s + ttl_s)
-        await self._tables.change(replace(known, row))
+        await self._tables.change(*certification(self._tables.applied, row, now_s))
         self._parts.log.info("signed the certificate of a client", name=name, key=row.fingerprint)
         certificate = self._authority.issue(name, key, (), now_s, ttl_s)
         return {"certificate": certificate, "expires": row.expires}
