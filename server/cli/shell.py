@@ -340,6 +340,10 @@ def places_of(
         addresses = [part.strip() for part in servers.split(",") if part.strip()]
     if not addresses:
         raise click.UsageError("no servers provided")
+    if url := next((address for address in addresses if "://" in address), None):
+        raise click.UsageError(
+            f'-s takes host:port, not the URL "{url}"; for a local member give --data-dir instead.'
+        )
     scheme = "http" if tls is None else "https"
     return [Place(f"{scheme}://{address}", tls, None, is_pinned) for address in addresses]
 

@@ -15,6 +15,9 @@ import attrs
 
 from server.configuration.flags import Flag, nearest
 
+_JOIN_TOKEN = "trine1.e"
+"""How every token of `server.trust.join_token` begins: its prefix, and zlib's header."""
+
 
 class ArgumentError(Exception):
     """An argument that cannot be parsed; the text says what to write instead."""
@@ -46,6 +49,9 @@ def read_arguments(args: Sequence[str], flags: Mapping[str, Flag]) -> dict[str, 
             stray = rest[0] if arg == "--" and rest else arg
             if arg == "--" and not rest:
                 break
+            if stray.startswith(_JOIN_TOKEN):
+                # It is a secret, and this message goes to the log.
+                raise ArgumentError("a join token needs its flag: write it as --join=TOKEN.")
             raise ArgumentError(
                 f'unexpected argument "{stray}": trine serve takes flags only, as --name=value.'
             )

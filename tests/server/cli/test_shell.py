@@ -218,3 +218,11 @@ def test_a_certificate_needs_its_key(tmp_path: Path) -> None:
         "both TLS certificate and key must be given"
         in trine("shell", "-c", str(tmp_path / "c"), "k8s").err
     )
+
+
+@pytest.mark.parametrize("command", ["shell", "sql"])
+@pytest.mark.parametrize("url", ["unix:///nowhere/control.sock", "https://127.0.0.1:1"])
+def test_a_url_among_the_servers_is_refused(command: str, url: str) -> None:
+    got = trine(command, "-s", url, "select 1")
+    assert got.code == 2
+    assert f'-s takes host:port, not the URL "{url}"' in got.err

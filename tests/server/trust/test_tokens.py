@@ -9,6 +9,7 @@ from core.management.tables import ROWS_MAX, Token
 from core.model.operations import MemberAdd, MemberRemove
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
+from server.configuration.arguments import ArgumentError, read_arguments
 from server.trust.errors import TrustError
 from server.trust.join_token import PREFIX, JoinToken, read_token
 from server.trust.tokens import KEPT_S, admitted, creation, revocation, status_of
@@ -25,6 +26,12 @@ STEPS = (
     MemberRemove(0xB0),
 )
 CREATED, CLAIMED, ADDED, REMOVED = 2, 3, 4, 5
+
+
+def test_a_token_without_its_flag_is_not_repeated_in_the_error():
+    with pytest.raises(ArgumentError) as refusal:
+        read_arguments([WHOLE.text()], {})
+    assert str(refusal.value) == "a join token needs its flag: write it as --join=TOKEN."
 
 
 def after(steps):
