@@ -124,16 +124,14 @@ class MachineDisk:
     def take_over(self, generation: int) -> tuple[Store, State, list[int]]:
         """Switch to another generation, and return its store and state.
 
-        Newer generations are kept: they may have been received in the meantime, and the engine has
-        not decided about them.
+        Only the old one is deleted: the engine has not decided about other received ones, and
+        they may reach it in any order.
         """
         self.store.is_closed = True
         self.store.batches.clear()
         rows = self.generations[generation]
+        del self.generations[self.store.generation]
         self.store = StoreModel(rows, generation)
-        self.generations = {
-            number: kept for number, kept in self.generations.items() if number >= generation
-        }
         state, dead = rows.state()
         return cast(Store, self.store), state, dead  # It has the methods that the driver uses.
 
