@@ -32,6 +32,8 @@ A plan is a file of its own, which changes of the generator do not affect.
     disarm_beside_a_new_alarm   the simulator took a user's disarm for the outcome of an alarm that
                                 the member had proposed
     snapshots_out_of_order      the model of a disk deleted a snapshot that a later one overtook
+    old_copy_with_an_...        the simulator took an old copy for restored, and destroyed a second
+                                disk of three
 
 The two plans with snapshots were shrunk with their bugs put back in: in the first,
 `StagedRows.take_over` names no dead rows; in the second, `Driver._snapshot_arrived` first clears

@@ -29,4 +29,7 @@ def test_an_old_copy_with_the_whole_log_counts_until_the_member_has_a_later_entr
     assert not budget.allows(1)
 
     disks[1].add(SECOND)
+    assert not budget.allows(1), "the copy may have had the entry before it was committed"
+
+    truth.engines[1] = LocalEngine(1, LogBounds(last_index=2, last_term=1, applied_index=2))
     assert budget.allows(1)
