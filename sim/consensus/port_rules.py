@@ -135,12 +135,16 @@ class PortRules:
                     )
                 self._changes = [index for index in self._changes if index < cut]
             for entry in persist.append:
-                if change_of(entry.payload) is not None:
+                # What a full disk refused is persisted again.
+                if change_of(entry.payload) is not None and not self._is_known(entry):
                     if role.is_leader and entry.term == role.term:
                         self._check_change(entry.index, role.term, commit)
                     self._changes.append(entry.index)
                 self._terms[entry.index] = entry.term
                 self._last = entry.term, entry.index
+
+    def _is_known(self, change: raft.Entry) -> bool:
+        return change.index in self._changes and self._terms.get(change.index) == change.term
 
     def _check_change(self, index: int, term: int, commit: int) -> None:
         is_open = (

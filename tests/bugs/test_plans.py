@@ -34,6 +34,8 @@ A plan is a file of its own, which changes of the generator do not affect.
     snapshots_out_of_order      the model of a disk deleted a snapshot that a later one overtook
     old_copy_with_an_...        the simulator took an old copy for restored, and destroyed a second
                                 disk of three
+    change_written_again        the simulator took a change of members that a full disk had refused
+                                for a second one
 
 The two plans with snapshots were shrunk with their bugs put back in: in the first,
 `StagedRows.take_over` names no dead rows; in the second, `Driver._snapshot_arrived` first clears
