@@ -124,8 +124,7 @@ def snapshots_flush_into_the_replaced_store() -> Generator[None]:
     flush = Driver.flush_now
 
     def regardless(self: Driver, now_ms: int) -> bool:
-        with swapped(self, "_hold_flushes", False):
-            return flush(self, now_ms)
+        return flush(self, now_ms) or (not self.disk_full and self.buffer.flush(self.store, now_ms))
 
     with swapped(Driver, "flush_now", regardless):
         yield

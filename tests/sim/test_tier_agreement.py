@@ -287,7 +287,7 @@ def test_plans_without_a_bug_are_clean_in_both_tiers(tmp_path: Path) -> None:
 
 def test_only_named_bugs_are_compared_in_one_tier_alone() -> None:
     assert all(BUGS[name].tier == tier for name, (tier, _) in ONE_TIER_ONLY.items())
-    assert len(ONE_TIER_ONLY) == 11
+    assert len(ONE_TIER_ONLY) == 14
     assert len(CARRIED) * PLANS_OF_A_BUG >= 200
     assert len(CARRIED) * PLANS_OF_A_BUG + CLEAN_PLANS >= 500
 
