@@ -117,8 +117,8 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
         is_unused = own.standing == Standing.FOUNDING
         if claim.has_leader and is_unused and not is_known:
             return Verdict.YIELDS
-        # Before its first election it has nothing to lose, so the caller needs no quorum. It would
-        # otherwise take writes that are lost once that quorum returns.
+        # Before its first election this member has no data, so it yields even to a peer without a
+        # leader. Otherwise it would take writes that are lost when the peer's quorum returns.
         if outlook.begins_alone and member is None and (claim.has_leader or is_unused):
             return Verdict.YIELDS
     if own.standing == Standing.EMPTY:

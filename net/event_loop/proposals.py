@@ -138,6 +138,7 @@ class Proposals:
         batch, self.waiting = self.waiting, []
         while batch:
             token = batch[0].sequence
+            # The native `make_pack` does not see the simulator's lower limit.
             pack, commands = make_pack(batch[:PACK_COMMANDS_MAX], self._origin)
             batch = batch[len(commands) :]
             self._remember(token, pack, commands)

@@ -90,7 +90,7 @@ class Budget:
         if votes is None:
             return True  # It is no longer a member, so it does not count.
         entries = self.truth.entries
-        # An old copy can have the entry from before it was committed, but cannot know that it is.
+        # An old copy may hold the entry uncommitted: the member's commit index must reach it.
         if min(len(entries), self.truth.engines[member + 1].commit_index) < index:
             return False
         return (votes or self.are_roles_kept) and self.truth.holds(member + 1, entries[index - 1])

@@ -27,6 +27,7 @@ from sim.workloads.pace import Pace
 _SETTLED_MS = 6_500
 """A leader changes the members only after they were connected for five seconds."""
 _ELECTED_MS = 2_200
+"""Most clusters have a leader by then."""
 _OPERATIONS = 500
 """A longer plan gets the items of an extra again for each so many operations."""
 _ROUND_MS = 9_000

@@ -264,7 +264,7 @@ def test_a_stop_waits_for_the_step_of_a_snapshot_and_then_ends_it(tmp_path: Path
         try:
             while True:
                 is_saving.set()
-                time.sleep(0.3)
+                time.sleep(0.3)  # The work of one step, during which the member stops.
                 yield
         finally:
             ended.append(path)

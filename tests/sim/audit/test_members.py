@@ -3,6 +3,7 @@
 import pytest
 from attrs import evolve
 
+from core.node import Node
 from sim.batches.trial import attempt, directed_plan
 from sim.planted.unseen import UNSEEN
 
@@ -21,3 +22,11 @@ def test_the_command_that_left_the_model_comes_before_the_read_that_shows_it() -
     assert (cause.klass, symptom.klass) == ("linear/INV-APPLY-AS-MODEL", "linear/wrong-result")
     assert cause.time_us < symptom.time_us
     assert "(put " in cause.why
+
+
+def test_a_refusal_for_space_without_an_alarm_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    plan = directed_plan("nospace_refuses_deletions")
+    monkeypatch.setattr(Node, "_raise_nospace", lambda _node: None)
+    first, *_ = attempt(evolve(plan, options=evolve(plan.options, bug=""))).found
+    assert first.klass == "liveness/INV-QUOTA"
+    assert "raises no alarm" in first.why
