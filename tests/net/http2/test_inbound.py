@@ -240,14 +240,19 @@ def test_a_gzip_message_of_countless_members_is_refused() -> None:
     assert status(peer.hear()) == ("13", text)
 
 
+def gzipped(message: bytes) -> bytes:
+    """Compress without the time of day, so that all workers of pytest give a test the same name."""
+    return gzip.compress(message, mtime=0)
+
+
 @pytest.mark.parametrize(
     ("encoding", "message", "code", "text"),
     [
-        (b"gzip", gzip.compress(b"x" * 1_001), "8", "received message after decompression larger"),
+        (b"gzip", gzipped(b"x" * 1_001), "8", "received message after decompression larger"),
         (b"gzip", b"garbage", "13", "grpc: failed to decompress the message: "),
-        (b"gzip", gzip.compress(b"x" * 900)[:-4], "13", "unexpected EOF"),
-        (b"gzip", gzip.compress(b"x") + b"more", "13", "failed to decompress the message"),
-        (b"gzip", gzip.compress(b"x") + gzip.compress(b"y")[:-4], "13", "unexpected EOF"),
+        (b"gzip", gzipped(b"x" * 900)[:-4], "13", "unexpected EOF"),
+        (b"gzip", gzipped(b"x") + b"more", "13", "failed to decompress the message"),
+        (b"gzip", gzipped(b"x") + gzipped(b"y")[:-4], "13", "unexpected EOF"),
         (
             b"snappy",
             b"x",
