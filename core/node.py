@@ -104,7 +104,7 @@ class Node:
         self._effects: list[Effect] = []
         self._sequence = 0
         self._waiting: dict[int, object] = {}
-        self._expiries: dict[int, int] = {}
+        self._expiries: dict[int, LeaseExpire] = {}
         first = config.origin >> 3  # Far below 2^62, the wire's limit for numbers.
         self._pending_reads = PendingReads(first)
         self._parked: dict[int, list[QueryReceived]] = {}
@@ -283,9 +283,9 @@ class Node:
                     answer = errors.NO_SPACE
                 self.failed.append(self._waiting[sequence])
                 self._effects.append(Reply(self._waiting.pop(sequence), answer))
-            elif (lease_id := self._expiries.pop(sequence, None)) is not None:
+            elif (expiry := self._expiries.pop(sequence, None)) is not None:
                 self.failed.append(None)
-                self._expiry_decided(lease_id)
+                self._expiry_decided(expiry)
             else:
                 self._alarm_proposed = False
             self.membership.decided(sequence)
@@ -315,9 +315,9 @@ class Node:
         if token is not _NO_CLIENT:
             self.failed.append(token)
             self._effects.append(Reply(token, answer))
-        elif (lease_id := self._expiries.pop(sequence, None)) is not None:
+        elif (expiry := self._expiries.pop(sequence, None)) is not None:
             self.failed.append(None)
-            self._expiry_decided(lease_id)
+            self._expiry_decided(expiry)
         else:
             self._alarm_proposed = False
 
@@ -364,10 +364,8 @@ class Node:
         (origin, sequence), command = proposed
         if type(command) is LeaseExpire:
             self.expired_count += isinstance(answer, LeaseRevokeAnswer)
-            # An ignored expiry, of an earlier leader or lease, may precede the one that is open.
-            is_own = origin == self.config.origin and self._expiries.pop(sequence, None) is not None
-            if is_own and self.lessor.expiring.get(command.id) == command.generation:
-                self._expiry_decided(command.id)
+            if origin == self.config.origin and self._expiries.pop(sequence, None) is not None:
+                self._expiry_decided(command)
         elif type(command) is AlarmSet:
             self._alarm_proposed = False
         if origin != self.config.origin:
@@ -486,9 +484,11 @@ class Node:
         answer = LeaseKeepAliveAnswer(self.state.revision, lease_id, ttl_s)
         self._effects.append(Reply(asked.token, answer))
 
-    def _expiry_decided(self, lease_id: int) -> None:
-        self.lessor.decided(lease_id)
-        self._wake_parked(lease_id)
+    def _expiry_decided(self, expiry: LeaseExpire) -> None:
+        # The id may belong to a later lease by now, whose own expiry is still open.
+        if self.lessor.expiring.get(expiry.id) == expiry.generation:
+            self.lessor.decided(expiry.id)
+            self._wake_parked(expiry.id)
 
     def _wake_parked(self, lease_id: int) -> None:
         for asked in self._parked.pop(lease_id, ()):
@@ -562,6 +562,7 @@ class Node:
         self._physical.clear()
         for reads in self._pending_reads.applied(self.state.applied_index):
             self._answer_all(reads)
+        self._effects += self._forwarded_requests.applied(self.state.applied_index)
 
     # Time.
 
@@ -588,7 +589,7 @@ class Node:
         due = self.lessor.tick(given.now_ms, self.state.leases)
         for lease in due:
             command = LeaseExpire(lease.id, self.leading_term, lease.generation)
-            self._expiries[self.propose(command)] = lease.id
+            self._expiries[self.propose(command)] = command
         self.hub.tick(self.state, given.now_ms)
         self._effects += self.membership.keep(self._standing())
         if self.leading_term and not self.has_room:
