@@ -122,7 +122,9 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
         if outlook.begins_alone and member is None and (claim.has_leader or is_unused):
             return Verdict.YIELDS
     if own.standing == Standing.EMPTY:
-        return Verdict.COUNTS
+        # Another empty one has nothing to teach, and may be a voter that lost its disk. Over this
+        # connection it would vote and acknowledge, should this member lead later.
+        return Verdict.WAITS if claim.standing == Standing.EMPTY else Verdict.COUNTS
     if claim.standing == Standing.EMPTY:
         return _judge_newcomer(member, claim, met)
     if claim.lineage != own.lineage:

@@ -39,6 +39,15 @@ def claim(incarnation: int = 200, standing: int = SETTLED, **more: object) -> Cl
 
 
 CASES = {
+    "an empty one, at an empty member": (outlook(EMPTY), claim(standing=EMPTY), None, WAITS),
+    "a used one of another lineage": (outlook(named=200), claim(lineage=5), None, OTHER),
+    "one replaced just now": (outlook(named=201, replaced_at=50), claim(), None, FORGOTTEN),
+    "one that claims the entry which names another": (
+        outlook(named=201), claim(named_at=50), None, FORGOTTEN,
+    ),
+    "an unnamed one of another history": (
+        outlook(named=200), claim(standing=UNNAMED, names_you=(101, 0)), None, FORGOTTEN,
+    ),
     "the directory that the log names": (outlook(named=200), claim(), None, COUNTS),
     "another one than the log names": (outlook(named=201), claim(), None, FORGOTTEN),
     "the same, while no leader is known": (outlook(named=201, leads=False), claim(), None, WAITS),
