@@ -142,4 +142,6 @@ class Progress:
 
     def got_snapshot(self, now_ms: int, *, well: bool) -> None:
         """Handle the end of sending a snapshot: retry after 1 s, or 10 s if the follower has it."""
+        if not self.snapshot_index:
+            return  # The member's acknowledgement came first, so there is nothing to wait for.
         self.snapshot_ms = now_ms + (10 * SNAPSHOT_AGAIN_MS if well else SNAPSHOT_AGAIN_MS)

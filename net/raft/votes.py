@@ -54,7 +54,8 @@ class Votes:
         elif isinstance(message, PreVoteResponse):
             if replica.membership.votes(peer) and not decisions.is_leader:
                 elections.grant_pre_vote(peer, message.term)
-                if elections.has_pre_votes(replica.membership.majority):
+                # Its disk may have filled since it asked.
+                if elections.has_pre_votes(replica.membership.majority) and self.may_campaign():
                     self.campaign(handed=False)
         elif isinstance(message, RequestVoteResponse):
             if message.term == term and replica.membership.votes(peer):

@@ -36,6 +36,10 @@ A plan is a file of its own, which changes of the generator do not affect.
                                 disk of three
     change_written_again        the simulator took a change of members that a full disk had refused
                                 for a second one
+    two_empty_members_connect   a new member accepted a voter that had lost its disk, and as leader
+                                counted its vote and its acknowledgements
+    second_snapshot_waits       a member that had acknowledged a snapshot before the end of its
+                                transfer waited 10 s for the next one
 
 The two plans with snapshots were shrunk with their bugs put back in: in the first,
 `StagedRows.take_over` names no dead rows; in the second, `Driver._snapshot_arrived` first clears

@@ -2,6 +2,7 @@
 
 import pytest
 
+from net.raft import messages, replicator as raft
 from net.raft.leader import ROUND_MS
 from tests.support.raft_world import Member, RaftWorld
 
@@ -130,3 +131,46 @@ def test_a_read_round_without_an_early_answer_is_asked_of_all() -> None:
         silent.silent = False
         silent.step()
         world.run(50)
+
+
+def stepper(number):
+    """Return an engine of a cluster that member 1 leads, and a function that steps it."""
+    world = RaftWorld(3)
+    world.elect(world.members[1])
+    world.run(200)
+    engine = world.members[number].engine
+
+    def step(*inputs, after_ms=0):
+        world.now_us += after_ms * 1000
+        out = engine.step(world.now_us // 1000, inputs)
+        return out, [(peer, messages.decode(data)) for peer, data, _ in out.send]
+
+    return engine, step
+
+
+def test_a_read_is_repeated_on_a_new_link():
+    engine, step = stepper(2)
+    step(raft.ReadIndex(7), raft.LinkDown(1))
+    assert step(raft.LinkUp(1))[1] == [(1, messages.ReadIndexRequest(engine.role.term, 7))]
+
+
+def test_a_leader_orders_nothing_of_a_stranger():
+    engine, step = stepper(1)
+    term = engine.role.term
+    out, sent = step(raft.Receive(9, messages.encode(messages.ForwardedProposal(term, 7, b"a"))))
+    assert (out.persist, sent) == ([], [(9, messages.ForwardedProposalResponse(term, 7, 0))])
+
+
+def test_a_request_for_a_snapshot_is_granted():
+    engine, step = stepper(1)
+    out, _ = step(raft.Receive(2, messages.encode(messages.NeedSnapshot(engine.role.term, 1))))
+    assert out.send_snapshot == [(2, 1)]
+
+
+def test_the_full_disk_of_an_idle_leader_is_not_needed():
+    engine, step = stepper(1)
+    step(raft.DiskRoom(writes=False))
+    ack = messages.AppendEntriesResponse(engine.role.term, engine.commit_index, False, 1)
+    for _ in range(5):
+        step(raft.Receive(2, messages.encode(ack)), after_ms=1_000)
+    assert (engine.role.is_leader, engine.needs_disk) == (True, False)

@@ -8,7 +8,15 @@ from hypothesis import given, strategies as st
 
 from net.raft import messages, replicator as raft
 from net.raft.changes import framed
-from net.raft.messages import AppendEntries, Message, WireError, decode, encode
+from net.raft.messages import (
+    NUMBER_MAX,
+    AppendEntries,
+    ForwardedProposal,
+    Message,
+    WireError,
+    decode,
+    encode,
+)
 from net.raft.replicator import Change, ChangeKind, Entry
 from tests.support.raft_world import RaftWorld
 
@@ -170,3 +178,9 @@ def test_frames_that_come_again_change_nothing() -> None:
     assert [each.applied for each in world.members.values()] == applied
     assert leader.engine is not None
     assert leader.engine.role == role
+
+
+def test_the_term_of_a_proposal_is_below_the_limit():
+    assert decode(encode(ForwardedProposal(NUMBER_MAX - 1, 1, b""))).term == NUMBER_MAX - 1
+    with pytest.raises(WireError, match="term"):
+        decode(encode(ForwardedProposal(NUMBER_MAX, 1, b"")))

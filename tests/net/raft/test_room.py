@@ -3,7 +3,15 @@
 import pytest
 
 from net.raft import replicator as raft, room
-from net.raft.messages import NO_ROOM, AppendEntries, AppendEntriesResponse, decode, encode
+from net.raft.messages import (
+    NO_ROOM,
+    AppendEntries,
+    AppendEntriesResponse,
+    PreVote,
+    PreVoteResponse,
+    decode,
+    encode,
+)
 from net.raft.replicator import ChangeKind
 from tests.support.raft_storm import Storm
 from tests.support.raft_world import Member, RaftWorld
@@ -276,3 +284,14 @@ def test_a_follower_answers_at_once_but_not_for_what_is_in_memory_alone() -> Non
     out = three.engine.step(world.now_us // 1000, [said])
     answers = [(decode(data), after) for _, data, after in out.send]
     assert answers == [(AppendEntriesResponse(term, last - 1, False, 99, NO_ROOM), 0)]
+
+
+def test_a_member_whose_disk_fills_during_its_pre_vote_does_not_campaign() -> None:
+    world, (_, two, _) = started()
+    engine, now_ms = two.engine, world.now_us // 1000 + 5_000
+    assert engine is not None
+    term = engine.role.term
+    assert {type(decode(data)) for _, data, _ in engine.step(now_ms, ()).send} == {PreVote}
+    granted = raft.Receive(3, encode(PreVoteResponse(term + 1)))
+    out = engine.step(now_ms, [raft.DiskRoom(writes=False), granted])
+    assert (out.send, engine.role.term) == ([], term)
