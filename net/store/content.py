@@ -113,6 +113,7 @@ class _Last:
     """The newest row of a key so far."""
 
     number: int
+    main: int
     create: int
     version: int
     lease: int
@@ -147,7 +148,7 @@ class _Reading:
             yield from self._put_faults(row)
         yield from self._prev_faults(row)
         self._number, self._main, self._sub = number, main, sub
-        self._keys[key] = _Last(number, create, version, lease)
+        self._keys[key] = _Last(number, main, create, version, lease)
 
     def end_faults(self) -> Iterator[str]:
         facts = self._facts
@@ -200,7 +201,10 @@ class _Reading:
         if prev >= number:
             yield f"change {number} follows change {prev} of its key"
         elif last is not None and main > self._facts.compact_revision and prev != last.number:
-            yield f"change {number} follows change {prev} of its key, not {last.number}"
+            # The core forgets a compacted tombstone before its row is deleted.
+            is_forgotten = not last.version and last.main < self._facts.compact_revision
+            if prev or not is_forgotten:
+                yield f"change {number} follows change {prev} of its key, not {last.number}"
 
 
 def limited(name: str, faults: Iterator[str]) -> Iterator[Finding]:

@@ -143,3 +143,15 @@ def test_what_the_caller_finds_about_members_is_told_with_the_rest(tmp_path: Pat
     found = check(str(path), members=lambda rows: [f"{rows}"])
     assert found == [Finding("members", "[(18446744073709551615, b'\\x07')]")]
     assert check(str(path)) == []
+
+
+@pytest.mark.parametrize(("compacted", "is_whole"), [(3, False), (4, True)])
+def test_a_key_may_begin_anew_before_its_compacted_rows_are_deleted(tmp_path, compacted, is_whole):
+    history = History()
+    rows = [history.put(b"k"), history.delete(b"k"), history.put(b"other")]
+    history.compact_revision = compacted
+    del history.live[b"k"]
+    with closing(new_store(str(tmp_path))) as store:
+        store.write(history.batch(*rows, history.put(b"k")))
+    fault = Finding("changes", "change 4 follows change 0 of its key, not 2")
+    assert check(str(tmp_path)) == ([] if is_whole else [fault])
