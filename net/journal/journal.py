@@ -434,7 +434,7 @@ class Journal:
         batch = encode_batch(frames, start, header_chain(header), self._synced)
         try:
             self._write(file, 0, header + batch.data)
-        except DiskFull:
+        except OSError:
             file.close()
             self._spares.give_back(number)
             raise
@@ -456,7 +456,7 @@ class Journal:
 
     def _write(self, file: File, offset: int, data: bytes) -> None:
         try:
-            file.write(offset, data)
+            _write_whole(file, offset, data)
         except DiskFull:
             raise
         except OSError as error:
@@ -483,3 +483,13 @@ class Journal:
             file.close()
         self._files.clear()
         self._spares.close()
+
+
+def _write_whole(file: File, offset: int, data: bytes) -> None:
+    """Write a batch. Raises DiskFull only if the next start cannot find it."""
+    try:
+        file.write(offset, data)
+    except DiskFull:
+        # A copy-on-write file system can refuse the last bytes, which may be zeros over zeros.
+        if file.read(offset, len(data)) != data:
+            raise

@@ -226,6 +226,9 @@ def _accept(result: Survey, evidence: _Evidence, image: _Image, header: Header) 
     if not result.accepted:
         result.log = Log(header.base_index, header.base_term)
     result.accepted.append(header.number)
+    # A segment that a full disk left blank cannot follow this one, whose number is higher.
+    result.leftover += result.spare
+    result.spare.clear()
     if header.cipher:
         result.envelopes[header.number] = header.envelope
     result.log.begin_segment(header.number)

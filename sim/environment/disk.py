@@ -75,6 +75,8 @@ class DiskFaults:
     slow: float = 0.0
     slow_ms_max: int = 0
     """Probability and maximum of a delay that is added to `SimDisk.delay_ms`. No call blocks."""
+    copies_on_write: bool = False
+    """Whether overwriting needs free space too, as on btrfs and ZFS."""
 
 
 class SimFile:
@@ -87,6 +89,7 @@ class SimFile:
         self._disk = disk
         self._inode = inode
         self._writable = writable
+        disk.open_files[self] = path
 
     def read(self, offset: int, size_bytes: int) -> bytes:
         self._disk.begin("read", self.path)
@@ -95,7 +98,8 @@ class SimFile:
     def write(self, offset: int, data: Bytes) -> None:
         self._check_writable()
         self._disk.begin("write", self.path)
-        fitting = self._disk.fitting_bytes(len(self._inode.live), offset + len(data))
+        owned = offset if self._disk.faults.copies_on_write else len(self._inode.live)
+        fitting = self._disk.fitting_bytes(owned, offset + len(data))
         kept = bytes(data)[: max(0, fitting - offset)]
         overwrite(self._inode.live, offset, kept)
         if self._inode.rotten:
@@ -132,7 +136,8 @@ class SimFile:
         self._disk.datasync(self.path, self._inode)
 
     def close(self) -> None:
-        """Allowed after a power loss too. It changes nothing on the disk."""
+        """Close the file. It makes nothing durable."""
+        self._disk.open_files.pop(self, None)
 
     def _check_writable(self) -> None:
         if not self._writable:
@@ -172,6 +177,8 @@ class SimDisk:
         """Called during the operation in which the power fails. The member must not send anything
         after it."""
         self._ordered = directories == "ordered"
+        self.open_files: dict[SimFile, str] = {}
+        """The files that were not closed, with their paths."""
         self._dead = False
         self._names = Names()
         self._locked: set[str] = set()
@@ -323,6 +330,16 @@ class SimDisk:
     def paths(self) -> list[str]:
         """Return all file names, sorted. Works on a dead disk; counts no operation."""
         return sorted(self._names.live)
+
+    def volatile_names(self) -> list[str]:
+        """Return the files whose creation, renaming or deletion a power loss could undo."""
+        live, durable = self._names.live, self._names.durable
+        return sorted(path for path in {*live, *durable} if live.get(path) is not durable.get(path))
+
+    def volatile_paths(self) -> list[str]:
+        """Return the files whose name or content a power loss could change."""
+        unsynced = (path for path, inode in self._names.live.items() if inode.unsynced)
+        return sorted({*self.volatile_names(), *unsynced})
 
     def digest(self) -> str:
         """Return a hash of all names, live and durable images. Equal runs have equal hashes."""

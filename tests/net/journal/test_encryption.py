@@ -16,8 +16,9 @@ from net.journal.layout import (
 )
 from net.journal.scan import segment_path
 from sim.environment.disk import PowerLost, SimDisk
+from sim.fuzzers.journal_model import Witness, Work, content, pack
 from tests.support.encryption import NEW, OLD, OTHER, SECRET, keyring
-from tests.support.journals import DIRECTORY, Witness, Work, content, pack, prepare_all
+from tests.support.journals import DIRECTORY, prepare_all
 
 
 def opened(disk: SimDisk, *keys: Key) -> tuple[Journal, Recovered]:

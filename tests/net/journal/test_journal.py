@@ -19,15 +19,10 @@ from net.journal import (
     StoreSwitch,
 )
 from net.journal.layout import Header, Position, encode_header
+from net.journal.scan import survey
 from sim.environment.disk import SimDisk
-from tests.support.journals import (
-    DIRECTORY,
-    SEGMENT_BYTES,
-    content,
-    open_journal,
-    pack,
-    prepare_all,
-)
+from sim.fuzzers.journal_model import content, pack
+from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal, prepare_all
 
 
 @pytest.fixture
@@ -424,3 +419,16 @@ def test_any_batches_come_back_in_order(batches: list[list[bytes]], every: int) 
     again, _ = reopened(disk)
     assert content(again) == expected
     again.close()
+
+
+def test_a_close_records_that_the_last_batch_is_synced():
+    journal, _ = open_journal(disk := SimDisk(Random(0)))
+    end = journal.append([pack(1)])
+    journal.close()
+    assert survey(disk, DIRECTORY).synced == end
+
+
+def test_a_sync_without_a_write_leaves_the_disk_alone():
+    journal, _ = open_journal(disk := SimDisk(Random(0)))
+    before = disk.operations
+    assert (journal.sync(), disk.operations) == (journal.end, before)

@@ -10,7 +10,8 @@ from net.journal import JournalDamaged
 from net.journal.layout import HEADER_BYTES
 from sim.environment.disk import Directories, PowerLost, SimDisk
 from sim.environment.platter import Survival
-from tests.support.journals import DIRECTORY, Life, Lost, content, open_journal, pack, prepare_all
+from sim.fuzzers.journal_model import Lost, content, pack
+from tests.support.journals import DIRECTORY, Life, open_journal, prepare_all
 
 DIRECTORIES: tuple[Directories, ...] = ("strict", "ordered")
 SURVIVALS: tuple[Survival, ...] = ("none", "prefix", "subset")

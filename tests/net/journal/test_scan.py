@@ -6,8 +6,10 @@ import pytest
 
 from net.journal import scan
 from net.journal.layout import HEAD_BYTES, Position
+from net.journal.scan import segment_path, survey
 from sim.environment.disk import SimDisk
-from tests.support.journals import DIRECTORY, SEGMENT_BYTES, content, open_journal, pack
+from sim.fuzzers.journal_model import content, pack
+from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal
 
 WHOLE = 4 * SEGMENT_BYTES
 """A slice that holds any segment of these tests: all of it is read unless all of it is blank."""
@@ -102,3 +104,14 @@ def test_a_head_whose_batch_is_blank_is_a_torn_tail(monkeypatch: pytest.MonkeyPa
     result = scan.survey(disk.restart("all"), DIRECTORY)
     assert (result.end, result.torn_bytes) == (torn, journal.end.offset - torn.offset)
     assert result.damage is None
+
+
+def test_a_damaged_header_is_reported_in_its_own_segment():
+    journal, _ = open_journal(disk := SimDisk(Random(0)))
+    for index in (1, 2):
+        journal.append([pack(index, b"a" * 3_000)])
+    journal.close()
+    disk.flip_bit(path := segment_path(DIRECTORY, 2), 0, 0)
+    found = survey(disk, DIRECTORY)
+    assert (found.damage.path, found.damage.offset) == (path, 0)
+    assert found.torn_bytes == journal.end.offset

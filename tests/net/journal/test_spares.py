@@ -8,9 +8,11 @@ import pytest
 from core.model.ids import Index
 from net.disk import DiskFull
 from net.journal import Reserve
+from net.journal.scan import segment_path
 from net.journal.spares import Spares
-from sim.environment.disk import SimDisk
-from tests.support.journals import DIRECTORY, open_journal, pack, prepare_all
+from sim.environment.disk import DiskFaults, SimDisk
+from sim.fuzzers.journal_model import pack
+from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal, prepare_all
 
 MIB = 1 << 20
 
@@ -204,3 +206,41 @@ def test_a_member_with_a_full_disk_goes_on_with_its_reserve() -> None:
     journal.append([pack(2, b"small")])
     journal.sync()
     assert open_journal(after)[1].last_index == 2
+
+
+def test_a_segment_that_a_full_disk_left_blank_is_not_used_after_a_later_one() -> None:
+    disk = SimDisk(Random(1))
+    open_journal(disk)[0].close()
+    for number in (2, 3):
+        disk.create(segment_path(DIRECTORY, number)).write(0, bytes(SEGMENT_BYTES))
+    journal, _ = open_journal(disk)
+    journal.append([pack(1, b"a" * 3_000)])
+    disk.faults = DiskFaults(capacity_bytes=disk.used_bytes, copies_on_write=True)
+    with pytest.raises(DiskFull):
+        journal.append([pack(2, b"b" * 3_000)])
+    disk.faults = DiskFaults()
+    assert journal.append([pack(2, b"b" * 3_000)]).segment == 3
+    journal.close()
+    journal, _ = open_journal(disk)
+    assert journal.append([pack(3, b"c" * 3_000)]).segment == 4
+
+
+def test_a_batch_is_not_refused_if_a_full_disk_left_out_only_its_last_zeros() -> None:
+    disk = SimDisk(Random(1))
+    journal, _ = open_journal(disk)
+    disk.faults = DiskFaults(capacity_bytes=disk.used_bytes + 200, copies_on_write=True)
+    journal.append([pack(1, bytes(1_000))])
+    with pytest.raises(DiskFull):
+        journal.append([pack(2, b"b" * 1_000)])
+    journal.sync()
+    disk.faults = DiskFaults()
+    assert open_journal(disk.restart("none"))[1].last_index == 1
+
+
+def test_erased_keys_stay_erased_and_a_full_disk_gets_no_larger_segments(disk: SimDisk) -> None:
+    spares = Spares(disk, "/d", segment_bytes=4_096, next_number=1)
+    spares.step()
+    spares.erase_keys()
+    assert disk.volatile_paths() == []
+    spares.is_sparing = True
+    assert [spares.take()[1].size_bytes() for _ in range(2)] == [4_096, 4_096]
