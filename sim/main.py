@@ -1,4 +1,4 @@
-"""The command `trine sim`: run, replay, shrink, check, bugs, detect, diff.
+"""The command `trine sim`: run, fuzz, replay, shrink, check, bugs, detect, diff.
 
 It holds options, messages and exit codes. Each command imports its modules when it runs, so that
 `--help` stays fast. Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or an error of the
@@ -170,6 +170,32 @@ def _run_batch(batch: Batch, jobs: int, resume: str | None, html: str | None) ->
         Path(html).write_text(page, encoding="utf-8")
         click.echo(f"report: {html}")
     sys.exit(report.worth)
+
+
+@sim.command()
+@click.argument("names", nargs=-1, metavar="[FUZZER]...")
+@click.option("--seeds", type=click.IntRange(1),
+              help=f"Seeds for each fuzzer.  [default: {SEEDS}; 1 with --trace]")  # fmt: skip
+@click.option("--start", type=click.IntRange(0), default=0, show_default=True, help="First seed.")
+@click.option("--bug", default="", help="Enable a planted bug, from sim/planted.")
+@click.option("--trace", is_flag=True, help="Print every step.")
+def fuzz(names: tuple[str, ...], seeds: int | None, start: int, bug: str, trace: bool) -> None:
+    """Simulate parts of a member alone, such as raft or journal.
+
+    Without a name all fuzzers run. Each seed of `trine sim run` includes some.
+    """
+    from sim.batches.fuzzing import run_fuzzers
+    from sim.plans.plan import FUZZERS
+    from sim.planted import BUGS
+
+    for name in names:
+        if name not in FUZZERS:
+            _refuse("fuzz", f"unknown fuzzer {name!r}; known: {', '.join(FUZZERS)}")
+    if bug and bug not in BUGS:
+        _refuse("fuzz", _no_bug(bug, BUGS))
+    chosen = range(start, start + (seeds or (1 if trace else SEEDS)))
+    is_clean = run_fuzzers(names or FUZZERS, chosen, bug=bug, trace=trace, say=click.echo)
+    sys.exit(0 if is_clean else EXIT_VERDICT)
 
 
 @sim.command()

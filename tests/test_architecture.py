@@ -42,7 +42,7 @@ CORE_CALLS_NEVER = {"open", "print", "input", "hash", "id", "eval", "exec", "flo
 """Built-ins that do I/O, or whose results differ between two runs or two machines."""
 
 OWNERS = {
-    "apsw": {"net/store", "sim/environment", "sim/tier_2"},
+    "apsw": {"net/store", "sim/environment", "sim/fuzzers", "sim/tier_2"},
     "bcrypt": {"net/etcd"},
     "click": {"jepsen", "server", "server/cli", "sim", "sim/batches"},
     "cronsim": {"server/backups"},
@@ -56,6 +56,7 @@ OWNERS = {
         "net/observe",
         "server/cli",
         "sim/etcd_oracle",
+        "sim/fuzzers",
     },
     "grpc": {"jepsen/clients", "jepsen/nemesis", "server/cli"},
     "h11": {"net/transport"},

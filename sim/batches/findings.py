@@ -5,8 +5,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from sim.batches.task import Found
+from sim.fuzzers.catalogue import Fuzzed
 
 TAIL_LINES = 20
+_FUZZER_LINES = 8
 INVARIANT = re.compile(r"INV-[A-Z]+(?:-[A-Z]+)*")
 _ONE_LOG = "One log: a committed index holds the same pack on every member, for ever."
 _BUG = "A broken invariant is a bug of Trine, never of a client (docs/INVARIANTS.md)."
@@ -65,6 +67,13 @@ def diverged(divergences: Mapping[str, tuple[int, str]]) -> list[Found]:
         check, guarantee = _CHECKS[name]
         found.append(Found(check, f"{check}/{name}", guarantee, why, (), time_us))
     return sorted(found, key=lambda each: each.time_us)
+
+
+def fuzzer_failed(name: str, seed: int, bug: str, fuzzed: Fuzzed) -> Found:
+    """Return a fuzzer's failure as a verdict, with its last steps and the command for all."""
+    command = f"trine sim fuzz {name} --start {seed} --trace" + (f" --bug {bug}" if bug else "")
+    lines = (*fuzzed.lines(_FUZZER_LINES), f"all steps: {command}")
+    return Found("fuzzer", f"fuzzer/{name}", fuzzed.guarantee, fuzzed.broken, lines, 0)
 
 
 def broken(error: AssertionError, time_us: int = 0) -> Found:

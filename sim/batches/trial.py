@@ -6,21 +6,23 @@ arguments alone.
 
 import os
 import time
-from collections.abc import Mapping
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 
 from attrs import evolve, frozen
 
 from net.native.twins import chosen
-from sim.batches.findings import broken, diverged, tail_before
+from sim.batches.findings import broken, diverged, fuzzer_failed, tail_before
 from sim.batches.task import Found, Outcome, Task
 from sim.check import check
 from sim.check.verdict import Verdict
+from sim.fuzzers.catalogue import fuzz
 from sim.generation.encryption import with_encryption
 from sim.generation.forks import alike, forked
 from sim.generation.generate import make_plan
 from sim.generation.plan_file import read_plan, write_plan
-from sim.generation.variety import varied, with_extras
+from sim.generation.variety import varied, with_extras, with_fuzzers
 from sim.histories.history import Fault, History
 from sim.histories.history_file import write_history
 from sim.histories.ops import Failed, Json, Unknown
@@ -56,7 +58,8 @@ def batch_plan(
     seed: int, overrides: Mapping[str, Json], *, off: tuple[str, ...] = (), tier: int = 1
 ) -> Plan:
     """Return the plan for a seed as batches draw it: mostly on Raft, seldom with a large store."""
-    plan = plan_of(seed, with_extras(seed, varied(seed, overrides), tier=tier), off=off, tier=tier)
+    drawn = varied(seed, with_fuzzers(seed, overrides, tier=tier))
+    plan = plan_of(seed, with_extras(seed, drawn, tier=tier), off=off, tier=tier)
     return with_encryption(plan, overrides) if tier == 2 else plan
 
 
@@ -79,15 +82,27 @@ def attempt(plan: Plan, *, tier: int = 1, trace: bool = False) -> Trial:
     """Run a plan with its planted bug, and check it.
 
     What went wrong inside a member is the first verdict: what clients saw follows from it.
-    Members use the native module, unless TRINE_WIRE is "python" or it could bypass a planted bug.
     """
-    is_native = not plan.options.bug and os.environ.get("TRINE_WIRE") != "python"
-    with chosen(native=is_native), planted(plan.options.bug):
+    with product_with(plan.options.bug):
         done = run(plan, tier=tier, trace=trace)
+        fuzzed = {name: fuzz(name, plan.seed) for name in plan.options.fuzzers}
     found = (*diverged(done.divergences), *judged(done.history))
     if done.broken is not None:
         found = (*found, broken(done.broken, done.history.ended_us))
+    for name, each in fuzzed.items():
+        if each.broken:
+            found = (*found, fuzzer_failed(name, plan.seed, plan.options.bug, each))
     return Trial(plan, done, found)
+
+
+@contextmanager
+def product_with(bug: str) -> Generator[None]:
+    """Plant a bug in the `with` block; "" for none.
+
+    Members use the native module, unless TRINE_WIRE is "python" or it could bypass the bug.
+    """
+    with chosen(native=not bug and os.environ.get("TRINE_WIRE") != "python"), planted(bug):
+        yield
 
 
 def judged(history: History) -> tuple[Found, ...]:
@@ -143,7 +158,7 @@ def perform(task: Task) -> Outcome:
     if trial.found and task.keep:
         kept = _keep(task, trial)
         traced = attempt(plan, tier=task.tier, trace=True).run
-        if traced is not None:
+        if traced is not None and trial.found[0].check != "fuzzer":
             tail = tail_before(traced.trace_lines, trial.found[0].time_us)
     history = History() if done is None else done.history
     states: Mapping[str, int] = {} if done is None else done.states

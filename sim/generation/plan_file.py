@@ -17,7 +17,7 @@ from attrs import asdict, fields_dict
 
 from sim.histories.ops import Json
 from sim.plans.fault_kinds import wrong
-from sim.plans.plan import EXTRAS, Item, Options, Plan
+from sim.plans.plan import EXTRAS, FUZZERS, Item, Options, Plan
 from sim.workloads.catalogue import CLIENT_INTENTS, WATCHER_INTENTS, named
 
 _FORMAT: Final = 1
@@ -83,6 +83,8 @@ def options_of(values: Mapping[str, object], start: Options) -> Options:
         raise ValueError(f"members: {made.members} is not between 1 and 7")
     if odd := [name for name in made.extras if name not in EXTRAS]:
         raise ValueError(f"extras: {odd[0]!r} is not one of {', '.join(EXTRAS)}")
+    if odd := [name for name in made.fuzzers if name not in FUZZERS]:
+        raise ValueError(f"fuzzers: {odd[0]!r} is not one of {', '.join(FUZZERS)}")
     if made.slices < 0:
         raise ValueError(f"slices: {made.slices} is negative")
     return made

@@ -4,7 +4,8 @@ Three out of four plans run on Raft, as clusters do. In the others a model order
 member runs alone: they are quick, and a failure that only Raft plans show is one of its engine. One
 plan in forty has a store of some thousand keys. An option or planted bug that is given fixes both.
 
-Most plans also get some extras (`sim.generation.extras`), and half of them small slices.
+Most plans also get some extras (`sim.generation.extras`) and fuzzers, and half of them small
+slices.
 """
 
 from collections.abc import Mapping
@@ -33,6 +34,12 @@ _EXTRAS: Final = {"streams": 0.3, "regrant": 0.25, "edges": 0.3, "quota": 0.08, 
 """Share of the plans with each extra."""
 _COPIES: Final = 0.25
 """Share of tier 2's plans with the extra "copies". Tier 1 has no files to copy."""
+_FUZZERS: Final = {
+    "raft": 1.0, "keys": 0.5, "watches": 0.4, "requests": 0.5, "leases": 0.6, "members": 0.8,
+    "users": 0.3, "tables": 0.15, "hashes": 0.2, "compactor": 0.3, "journal": 0.25, "store": 0.25,
+    "follower": 0.8, "alone": 0.2,
+}  # fmt: skip
+"""Share of tier 1's plans with each fuzzer. All plans of tier 2 have the two of files."""
 _SLICES: Final = (0, 0, 0, 2, 3, 8)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
 
@@ -70,3 +77,12 @@ def with_extras(seed: int, given: Mapping[str, Json], *, tier: int = 1) -> dict[
     if tier == 2 and "faults" not in given and chance.random() < _COPIES:
         extras.append("copies")
     return {**drawn, **given}
+
+
+def with_fuzzers(seed: int, given: Mapping[str, Json], *, tier: int = 1) -> dict[str, Json]:
+    """Return the given options with the seed's fuzzers; without if they name a bug or workload."""
+    if {"bug", "workload"} & given.keys():
+        return dict(given)
+    chance = Random(f"{seed}/plan/fuzzers")
+    drawn: list[Json] = [name for name, share in _FUZZERS.items() if chance.random() < share]
+    return {"fuzzers": drawn if tier == 1 else ["journal", "store"], **given}

@@ -18,6 +18,11 @@ In "pysyncobj" that library makes Raft's decisions.
 
 EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections", "copies")
 """What a plan can have beside its workload and its faults: `sim.generation.extras`."""
+FUZZERS: Final = (
+    "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
+    "compactor", "follower", "alone", "journal", "store",
+)  # fmt: skip
+"""The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"
 """A flag among the arguments of a client's item: a new client performs it, beside the others."""
 
@@ -60,6 +65,8 @@ class Options:
     """Whether clients enable auth, and act as users whose rights change."""
     extras: tuple[str, ...] = field(default=(), kw_only=True)
     """Some of `EXTRAS`."""
+    fuzzers: tuple[str, ...] = field(default=(), kw_only=True)
+    """Some of `FUZZERS`. They run after the cluster, with the plan's seed."""
     slices: int = field(default=0, kw_only=True)
     """Keys, rows or revisions in a slice of long work (`sim.runs.slices`); 0: as shipped."""
     operations: int = 300

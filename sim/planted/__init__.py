@@ -21,6 +21,7 @@ from sim.planted.leasing import LEASING
 from sim.planted.living import LIVING
 from sim.planted.native import NATIVE
 from sim.planted.ordering import ORDERING
+from sim.planted.parts import PARTS
 from sim.planted.permitting import PERMITTING
 from sim.planted.reading import READING
 from sim.planted.replicating import REPLICATING
@@ -34,7 +35,7 @@ _GROUPS: Final = (
     READING, WRITING, NATIVE,
     COMPACTING, WATCHING, LEASING, CONVERGING, ORDERING, ENDURING, LIVING,
     ELECTING, REPLICATING, TELLING, AGAIN, FORGETTING, IDENTIFYING, FIELDS,
-    PERMITTING, SHARING, UNSEEN,
+    PERMITTING, SHARING, UNSEEN, PARTS,
 )  # fmt: skip
 
 BUGS: Final[Mapping[str, Bug]] = {

@@ -49,7 +49,7 @@ def replay_plan(
         for line in lines:
             if abs(_time_us(line) - around_us) <= AROUND_US:
                 say(line)
-    elif trial.found:
+    elif trial.found and trial.found[0].check != "fuzzer":
         say(f"the last {TAIL_LINES} trace lines before the first error:")
         for line in tail_before(lines, trial.found[0].time_us):
             say(f"    {line}")

@@ -10,7 +10,9 @@ SHORT = {"engine": "raft", "members": 3, "duration_ms": 4_000}
 @pytest.mark.parametrize("tier", [1, 2])
 @pytest.mark.parametrize("first", range(0, 100, 10))
 def test_digests_are_equal(tier, first, monkeypatch) -> None:
-    plans = [batch_plan(seed, SHORT, tier=tier) for seed in range(first, first + 10)]
+    plans = [
+        batch_plan(seed, {**SHORT, "fuzzers": []}, tier=tier) for seed in range(first, first + 10)
+    ]
     digests = {}
     for wire in ("native", "python"):
         monkeypatch.setenv("TRINE_WIRE", wire)

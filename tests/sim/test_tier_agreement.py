@@ -60,7 +60,10 @@ ONE_TIER_ONLY: Final = {
         "tier 2's member ends when it learns that it was removed; tier 1's goes on for a while",
     ),
 }
-CARRIED: Final = tuple(name for name in BUGS if name not in ONE_TIER_ONLY)
+CARRIED: Final = tuple(
+    name for name in BUGS if name not in ONE_TIER_ONLY and BUGS[name].check != "fuzzer"
+)
+"""Fuzzers run apart from the cluster, so the tier makes no difference to them."""
 
 CLEAN_PLANS: Final = 300
 PLANS_OF_A_BUG: Final = 5

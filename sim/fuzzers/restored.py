@@ -1,0 +1,65 @@
+"""Restores a backup for a new cluster, and starts and stops a member on it, twice."""
+
+from contextlib import suppress
+
+from core.mvcc.state import State
+from net.backup.snapshot import restore
+from net.event_loop.founding import to_pack
+from net.observe.metrics import Metrics
+from net.observe.telemetry import SILENT
+from net.store.batch import Identity
+from server.process.identity import cluster_id
+from server.process.recover import Directory, Opened, open_member
+from server.process.refusals import RefusedToStartError
+from sim.consensus.engines import founders
+from sim.environment.disk import SimDisk
+from sim.fuzzers.core_fuzzer import CONFIG
+from sim.fuzzers.fuzzer import Fuzzer, same
+from sim.tier_2.platform import collecting_nothing
+
+
+def start_restored(fuzzer: Fuzzer, disk: SimDisk, where: Directory, due: State) -> None:
+    """Require that the file "backup" gives a member with the keys of `due`."""
+    members = founders(fuzzer.pick(1, 3))
+    ids = [each.id for each in members]
+    identity = Identity(cluster_id(ids), fuzzer.pick(*ids))
+    fuzzer.note("restore as", identity)
+    # The members are named to the restore, to the start, or to both.
+    noted, listed = fuzzer.pick((members, members), (members[:0], members), (members, members[:0]))
+    restore(
+        "backup", where.data, identity=identity, bump_revision=0, disk=where.disk, vfs=where.vfs,
+        founders=to_pack(noted) if noted else b"",
+    )  # fmt: skip
+    same("files of a restore that are not durable", disk.volatile_paths(), [])
+
+    def start() -> Opened:
+        with collecting_nothing():
+            return open_member(
+                where, CONFIG, Metrics(), SILENT, identity=identity, founders=listed,
+                bits=fuzzer.chance.getrandbits,
+            )  # fmt: skip
+
+    for _ in range(2):
+        try:
+            opened = start()
+        except RefusedToStartError as error:
+            raise AssertionError(f"a restored member does not start: {error}") from error
+        state = opened.driver.node.state
+        same("restored", (state.revision, _keys(state)), (due.revision, _keys(due)))
+        same("members", sorted(state.members), ids)
+        opened.close()
+        same("open files", list(disk.open_files.values()), [])
+        unsynced = [path for path in disk.volatile_paths() if path in disk.paths()]
+        same("files that are not durable after a stop", unsynced, [])
+    fuzzer.note("the journal is deleted")
+    for path in disk.paths():
+        if path.startswith(where.journal):
+            disk.remove_silently(path)
+    with suppress(RefusedToStartError):
+        start()
+        raise AssertionError("INV-LOG-COVERS-STATE: it starts without its journal")
+    same("open files", list(disk.open_files.values()), [])
+
+
+def _keys(state: State) -> list[bytes]:
+    return sorted(version.framed for version in state.index.live.values())

@@ -1,0 +1,245 @@
+"""Watches: each gets exactly its events and progress notifications, when they are due.
+
+Many ranges overlap, on streams that stall, amid compactions and snapshots. A synced watch gets an
+event in the step that applies it, and a stalled stream gets none.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from attrs import define, field
+
+from core.apply.machine import Applied
+from core.events import inputs, watch_types as messages
+from core.events.effects import Effect, Notify
+from core.events.watch_types import WatchCreate, WatchStream
+from core.model.operations import Command, Compact, DeleteRange, Put, Txn
+from core.model.records import Version
+from net.pb import rpc_pb2 as pb
+from sim.etcd_oracle.history import is_in
+from sim.fuzzers.core_fuzzer import CONFIG, CoreFuzzer, only
+from sim.fuzzers.fuzzer import Actions, Setting, same
+from sim.fuzzers.kv_requests import Keys
+
+
+class _Event(NamedTuple):
+    key: bytes
+    mod: int
+    is_delete: bool
+    previous_mod: int
+
+
+@define
+class _Watch:
+    want: WatchCreate
+    next: int
+    """It has all events before this revision."""
+    may_lag: bool
+    owed: deque[_Event] = field(factory=deque[_Event])
+    is_quiet: bool = True
+    is_compacted: bool = False
+
+    def offer(self, event: _Event) -> None:
+        want = self.want
+        is_filtered = want.no_delete if event.is_delete else want.no_put
+        is_due = event.mod >= self.next and not is_filtered and not self.is_compacted
+        if is_due and is_in(event.key, want.key, want.range_end):
+            self.owed.append(event)
+
+
+class _Stream(WatchStream):
+    def __init__(self, number: int, due_ms: int) -> None:
+        super().__init__(token=number)
+        self.watches: dict[int, _Watch] = {}
+        self.due_ms = due_ms
+        self.is_stalled = False
+
+    def __repr__(self) -> str:
+        return f"stream {self.token}"
+
+
+class WatchesFuzzer(CoreFuzzer):
+    """The watch hub beside a list of all events."""
+
+    def __init__(self, setting: Setting) -> None:
+        super().__init__(setting)
+        self._keys = Keys(self)
+        self._events: list[_Event] = []
+        self._longest = 0
+        self._live: dict[bytes, int] = {}
+        self._streams: list[_Stream] = []
+        for _ in range(3):
+            self._open()
+
+    def actions(self) -> Actions:
+        return {
+            self._write: 25, self._create: 20, self._cancel: 8, self._reopen: 1, self._stall: 6,
+            self._compact: 3, self._snapshot: 2, self.work: 12, self._catch_up: 8,
+            self._request_progress: 5, self._wait: 10,
+        }  # fmt: skip
+
+    def finish(self) -> None:
+        for stream in self._streams:
+            stream.is_stalled = False
+            self.step(inputs.RoomChanged(stream, False))
+        self._catch_up()
+        for stream in self._streams:
+            self.step(inputs.WatchClosed(stream))
+        same("what is left", (self.node.hub.watcher_count, len(self.node.hub.streams)), (0, 0))
+
+    def _open(self) -> None:
+        jitter_ms = self.pick(0, 500)
+        stream = _Stream(next(self.tokens), self.now_ms + CONFIG.progress_interval_ms + jitter_ms)
+        self._streams.append(stream)
+        self.step(inputs.WatchOpened(stream, jitter_ms))
+
+    def _reopen(self) -> None:
+        self.step(inputs.WatchClosed(self._streams.pop(self.pick(0, 1, 2))))
+        self._open()
+
+    def _create(self) -> None:
+        stream, head, odds = self.pick(*self._streams), self.state.revision, self.odds
+        key, end = self._keys.span()
+        start = self.pick(head, self.state.compact_revision) + self.pick(-1, 0, 1, 2)
+        want = WatchCreate(
+            key, end, self.pick(0, start), odds(0.5), odds(0.2), odds(0.2), odds(0.5),
+            self.pick(0, 0, 0, 1, 2, 3), odds(0.3),
+        )  # fmt: skip
+        ((_, told),) = only(Notify, self.step(inputs.WatchCreateReceived(stream, want)))
+        is_taken = want.watch_id and want.watch_id in stream.watches
+        if want.start_revision < 0 or b"\0" < end <= key or is_taken:
+            same("answer to an invalid watch", type(told), messages.NotCreated)
+            return
+        assert isinstance(told, messages.Created), "a valid watch is refused"
+        assert told.watch_id not in stream.watches, "an id that is in use"
+        same("answer", told, (head, want.watch_id or told.watch_id))
+        first = want.start_revision or head + 1
+        watch = stream.watches[told.watch_id] = _Watch(want, first, first <= head)
+        for event in self._events:
+            watch.offer(event)
+
+    def _cancel(self) -> None:
+        stream = self.pick(*self._streams)
+        compacted = [number for number, each in stream.watches.items() if each.is_compacted]
+        for number in (*compacted, self.pick(99, *stream.watches)):
+            due = [(self.state.revision, number)] if stream.watches.pop(number, None) else []
+            told = only(Notify, self.step(inputs.WatchCanceled(stream, number)))
+            same("answer to a cancel", [each.message for each in told], due)
+
+    def _stall(self) -> None:
+        stream = self.pick(*self._streams)
+        stream.is_stalled = self.odds(0.4)
+        self.step(inputs.RoomChanged(stream, stream.is_stalled))
+
+    def _commands(self) -> list[Command]:
+        keys = self._keys
+        puts = tuple(Put(key, keys.value()) for key in self.chance.sample(keys.all, 3))
+        kinds: tuple[Command, ...] = (*puts, Txn((), puts, ()), DeleteRange(*keys.span()))
+        return [self.pick(*kinds) for _ in range(self.pick(1, 1, 3))]
+
+    def _write(self) -> None:
+        self.apply(*self._commands())
+        for stream in self._streams:
+            for watch in stream.watches.values():
+                watch.may_lag |= stream.is_stalled
+                if not watch.may_lag:
+                    self._require_synced(watch)
+
+    def _compact(self) -> None:
+        self.apply(Compact(self.state.revision - self.pick(0, 1, 2, 10)))
+
+    def _snapshot(self) -> None:
+        for stream in self._streams:
+            for watch in stream.watches.values():
+                watch.may_lag = True
+        self.install(*self._commands(), Compact(self.state.revision + self.pick(1, 2, 99, 99)))
+
+    def _catch_up(self) -> None:
+        self.settle()
+        count = 0
+        for stream in self._streams:
+            for watch in stream.watches.values():
+                count += not watch.is_compacted
+                if not stream.is_stalled and not watch.is_compacted:
+                    self._require_synced(watch)
+        same("number of watchers", self.node.hub.watcher_count, count)
+
+    def _require_synced(self, watch: _Watch) -> None:
+        assert not watch.owed, f"INV-WATCH-RELIABLE: {watch.want} lacks {watch.owed[0]}"
+        watch.may_lag, watch.next = False, max(watch.next, self.state.revision + 1)
+
+    def _is_current(self, watch: _Watch) -> bool:
+        return not watch.may_lag and watch.want.start_revision <= self.state.revision
+
+    def _request_progress(self) -> None:
+        stream = self.pick(*self._streams)
+        told = only(Notify, self.step(inputs.WatchProgressReceived(stream)))
+        if all(map(self._is_current, stream.watches.values())):
+            same("answers to a progress request", len(told), min(1, len(stream.watches)))
+
+    def _wait(self) -> None:
+        self.require_wakeup(min(each.due_ms for each in self._streams), "progress is due")
+        told = only(Notify, self.tick(self.pick(500, 1_000)))
+        for stream in self._streams:
+            is_due = stream.due_ms <= self.now_ms
+            for number, watch in stream.watches.items():
+                is_told = (stream, (self.state.revision, number)) in told
+                may = is_due and watch.want.progress_notify and watch.is_quiet
+                if is_told or self._is_current(watch):
+                    same(f"progress of {stream}, {number}", is_told, may and not stream.is_stalled)
+                watch.is_quiet |= is_due
+            if is_due:
+                stream.due_ms = self.now_ms + CONFIG.progress_interval_ms
+
+    def observe(self, effects: Sequence[Effect]) -> None:
+        for applied in only(Applied, effects):
+            for change in applied.changes:
+                self._changed(change)
+        for stream, message in only(Notify, effects):
+            assert isinstance(stream, _Stream), "INV-TOKEN"
+            assert stream in self._streams, "a message on a closed stream"
+            if isinstance(message, messages.Events):
+                assert not stream.is_stalled, "events for a client that does not read"
+                self._delivered(stream.watches[message.watch_id], message)
+            elif isinstance(message, messages.Compacted):
+                watch = stream.watches[message.watch_id]
+                same("compact revision", message.compact_revision, self.state.compact_revision)
+                is_due = watch.may_lag and watch.next < message.compact_revision
+                assert is_due > watch.is_compacted, "a watch is cancelled without a reason"
+                watch.is_compacted = True
+            elif isinstance(message, messages.Progress):
+                same("revision of progress", message.revision, self.state.revision)
+                for number, watch in stream.watches.items():
+                    if message.watch_id in (number, -1):
+                        self._require_synced(watch)
+                        assert self._is_current(watch), "progress before the start revision"
+
+    def _changed(self, change: Version) -> None:
+        event = _Event(change.key, change.mod, not change.version, self._live.pop(change.key, 0))
+        if change.version:
+            self._live[change.key] = change.mod
+        self._events.append(event)
+        self._longest = max(self._longest, change.value_size)
+        for stream in self._streams:
+            for watch in stream.watches.values():
+                watch.offer(event)
+
+    def _delivered(self, watch: _Watch, message: messages.Events) -> None:
+        events = pb.WatchResponse.FromString(message.events).events
+        same("header", (message.revision, message.event_count), (self.state.revision, len(events)))
+        assert 0 < len(events) <= len(watch.owed), f"INV-WATCH-UNIQUE: {watch.want}"
+        for event in events:
+            due = watch.owed.popleft()
+            has_previous = watch.want.prev_kv and due.mod > self.state.compact_revision
+            found = event.kv.key, event.kv.mod_revision, event.type, event.prev_kv.mod_revision
+            same("event", found, (*due[:3], due.previous_mod * has_previous))
+            watch.next, watch.is_quiet = due.mod + 1, False
+        if watch.want.fragment and len(events) > 1:
+            assert len(message.events) < CONFIG.fragment_bytes, "a fragment is too long"
+        if message.fragment:
+            assert watch.want.fragment, "a fragment that was not asked for"
+            assert watch.owed, "the last fragment announces another"
+            assert len(message.events) > 50 or self._longest > 5, "a fragment is needlessly short"
+        else:
+            assert not watch.owed or watch.owed[0].mod >= watch.next, "INV-WATCH-ATOMIC"

@@ -1,0 +1,171 @@
+"""A planted bug for each fuzzer. A cluster hides these behind its retries, or never meets them."""
+
+from collections.abc import Callable, Generator, Sequence
+
+from core.apply import management
+from core.apply.agreement import Agreement
+from core.auth.tokens import Tokens
+from core.cluster.peer_status import PeerStatus
+from core.events import inputs
+from core.mvcc.autocompaction import KeepNewest, KeepPeriod
+from core.node import Node
+from core.requests.leader_requests import ForwardedRequests
+from core.requests.long_reads import LongReads
+from core.watch.hub import WatchHub
+from net.journal import recovery
+from net.raft.local import LocalEngine
+from net.raft.log import RaftLog
+from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
+from net.raft.votes import Votes
+from net.store import files
+from sim.environment.swapping import swapped
+from sim.planted.bug import Catalogue, Planter, script
+
+PARTS = Catalogue()
+
+
+def _found_by(fuzzer: str, *, seed: int = 1, budget: int = 3) -> Callable[[Planter], Planter]:
+    """Add a bug whose plans have a fuzzer, and a cluster that does next to nothing."""
+    return PARTS.bug(
+        "fuzzer",
+        budget=budget,
+        klass=f"fuzzer/{fuzzer}",
+        directed=script(fuzzers=(fuzzer,), seed=seed, members=1, end_ms=0),
+        fuzzers=[fuzzer],
+        members=1,
+        operations=1,
+        duration_ms=1_000,
+    )
+
+
+def _nothing(*_: object) -> Sequence[object]:
+    return ()
+
+
+@_found_by("raft", seed=0)
+def full_disks_campaign() -> Generator[None]:
+    """A member whose disk is full asks for votes."""
+    may_campaign = Votes.may_campaign
+
+    def eager(votes: Votes) -> bool:
+        return may_campaign(votes) or votes.replica.room.is_held
+
+    with swapped(Votes, "may_campaign", eager):
+        yield
+
+
+@_found_by("follower")
+def repeated_entries_truncate_the_log() -> Generator[None]:
+    """A follower takes entries that it already has for a conflict."""
+
+    def all_of(_log: RaftLog, entries: Sequence[Entry]) -> Sequence[Entry]:
+        return entries
+
+    with swapped(RaftLog, "fresh_of", all_of):
+        yield
+
+
+@_found_by("alone")
+def single_members_keep_their_journal() -> Generator[None]:
+    """A single member never drops the entries that its store has."""
+    step = LocalEngine.step
+
+    def hoarding(engine: LocalEngine, now_ms: int, given: Sequence[RaftInput]) -> RaftOutput:
+        return step(engine, now_ms, [each for each in given if type(each) is not SnapshotTaken])
+
+    with swapped(LocalEngine, "step", hoarding):
+        yield
+
+
+@_found_by("keys")
+def abandoned_reads_go_on() -> Generator[None]:
+    """A range stream is read to its end after its client has left."""
+    with swapped(LongReads, "abandoned", _nothing):
+        yield
+
+
+@_found_by("watches")
+def progress_requests_are_ignored() -> Generator[None]:
+    """A request for a progress notification gets no answer."""
+    with swapped(WatchHub, "request_progress", _nothing):
+        yield
+
+
+@_found_by("requests")
+def snapshots_keep_answers_waiting() -> Generator[None]:
+    """A follower that gets its client's member change in a snapshot does not answer."""
+    on_installed = Node.on_installed
+
+    def silent(node: Node, given: inputs.Installed) -> None:
+        with swapped(ForwardedRequests, "applied", _nothing):
+            on_installed(node, given)
+
+    with swapped(Node, "on_installed", silent):
+        yield
+
+
+@_found_by("leases", seed=5, budget=6)
+def lost_expiries_release_other_leases() -> Generator[None]:
+    """When an expiry is lost, leases whose own expiry is still open can be renewed."""
+    on_lost = Node.on_lost
+
+    def hasty(node: Node, given: inputs.Lost) -> None:
+        on_lost(node, given)
+        for lease in list(node.lessor.expiring):
+            node.lessor.decided(lease)
+
+    with swapped(Node, "on_lost", hasty):
+        yield
+
+
+@_found_by("members")
+def new_links_count_as_healthy() -> Generator[None]:
+    """The strict reconfiguration check counts a member that connected a moment ago."""
+
+    def is_linked(status: PeerStatus, peer: int, _now_ms: int) -> bool:
+        return status.is_linked(peer)
+
+    with swapped(PeerStatus, "is_healthy", is_linked):
+        yield
+
+
+@_found_by("users")
+def tokens_outlive_auth() -> Generator[None]:
+    """Tokens stay valid when auth is disabled and enabled again."""
+    with swapped(Tokens, "clear", _nothing):
+        yield
+
+
+@_found_by("tables")
+def removed_members_stay_trusted() -> Generator[None]:
+    """The trust store keeps the keys of members that the cluster does not have."""
+    with swapped(management, "is_of_stranger", _nothing):
+        yield
+
+
+@_found_by("hashes")
+def snapshots_keep_old_hashes() -> Generator[None]:
+    """A member that has installed a snapshot is still judged by its earlier state."""
+    with swapped(Agreement, "restarted", _nothing):
+        yield
+
+
+@_found_by("compactor")
+def compactions_are_repeated() -> Generator[None]:
+    """Automatic compaction never learns that it has succeeded."""
+    with swapped(KeepPeriod, "compacted", _nothing), swapped(KeepNewest, "compacted", _nothing):
+        yield
+
+
+@_found_by("journal")
+def starts_trust_the_page_cache() -> Generator[None]:
+    """A start accepts the journal's unsynced records, and does not write them again."""
+    with swapped(recovery, "unsynced_stretches", _nothing):
+        yield
+
+
+@_found_by("store")
+def names_of_copies_are_not_synced() -> Generator[None]:
+    """A backup or defragmented store is reported before its name is durable."""
+    with swapped(files, "sync_parent", _nothing):
+        yield

@@ -1,0 +1,53 @@
+"""The fuzzers pass on the product, repeat themselves, and are part of every batch."""
+
+import pytest
+from click.testing import CliRunner
+
+from sim.batches.trial import batch_plan
+from sim.fuzzers.catalogue import fuzz
+from sim.generation.plan_file import options_of
+from sim.main import sim
+from sim.plans.plan import FUZZERS, Options
+from sim.planted import BUGS
+
+
+@pytest.mark.parametrize("name", FUZZERS)
+def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
+    runs = [fuzz(name, seed) for seed in range(20)]
+    assert [each.broken for each in runs] == [""] * 20
+    assert runs[3].lines() == fuzz(name, 3).lines() != runs[4].lines()
+
+
+def test_each_fuzzer_is_drawn_and_has_a_planted_bug():
+    plans = [batch_plan(seed, {"operations": 1}) for seed in range(30)]
+    assert {name for plan in plans for name in plan.options.fuzzers} == set(FUZZERS)
+    assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
+
+
+def test_fuzzers_change_nothing_else_in_a_plan():
+    assert batch_plan(5, {}).items == batch_plan(5, {"fuzzers": []}).items
+    assert batch_plan(5, {"workload": "kube"}).options.fuzzers == ()
+
+
+def test_a_failed_seed_names_the_command_that_shows_all_its_steps():
+    replayed = CliRunner().invoke(sim, "replay 1 --bug progress_requests_are_ignored")
+    command = replayed.output.partition("all steps: trine sim ")[2].splitlines()[0]
+    assert command == "fuzz watches --start 1 --trace --bug progress_requests_are_ignored"
+    traced = CliRunner().invoke(sim, command)
+    assert (replayed.exit_code, traced.exit_code) == (1, 1)
+    assert traced.output.startswith("0 WatchOpened(stream=stream 1,")
+    assert "answers to a progress request: 0, not 1" in traced.output
+
+
+def test_clean_seeds_are_reported():
+    done = CliRunner().invoke(sim, "fuzz leases hashes --start 5 --seeds 3")
+    assert done.output == "leases: seeds 5 to 7 pass\nhashes: seeds 5 to 7 pass\n"
+    assert done.exit_code == 0
+
+
+def test_an_unknown_fuzzer_is_refused():
+    done = CliRunner().invoke(sim, "fuzz lease")
+    assert done.exit_code == 2
+    assert done.output == f"trine sim fuzz: unknown fuzzer 'lease'; known: {', '.join(FUZZERS)}\n"
+    with pytest.raises(ValueError, match="fuzzers: 'catalogue' is not one of raft, keys"):
+        options_of({"fuzzers": ["catalogue"]}, Options())
