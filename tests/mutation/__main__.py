@@ -11,14 +11,15 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Mapping, Sequence
-from itertools import zip_longest
+from hashlib import sha256
+from itertools import islice, zip_longest
 from pathlib import Path
-from random import Random
 
 import click
 
-from tests.mutation.bench import CHECKOUT, Bench, UnsoundError
-from tests.mutation.report import Result, append_result, read_results, report_lines, result_of
+from tests.mutation.bench import CHECKOUT, UnsoundError
+from tests.mutation.judging import Budget, judge_all
+from tests.mutation.report import append_result, read_results, report_lines, result_of
 from tests.mutation.rules import CLASSES, Change, changes_of, siblings_of
 
 FOLDERS = ("core", "net/raft", "net/journal", "net/store")
@@ -42,8 +43,12 @@ EQUIVALENT = Path(__file__).with_name("equivalent.toml")
               help="Only changes of this class; may be repeated.")  # fmt: skip
 @click.option("--tests-s", default=20.0, show_default=True, help="CPU time for tests, per change.")
 @click.option("--sim-s", default=30.0, show_default=True, help="CPU time for seeds, per change.")
-@click.option("--each", is_flag=True, help="Run the simulator for what the tests find too.")
-@click.option("--again", is_flag=True, help="Judge the survivors of an earlier run again.")
+@click.option("--batch-s", default=0.0, show_default="--sim-s",
+              help="CPU time of the batch whose seeds are tried on each change.")  # fmt: skip
+@click.option("--jobs", type=click.IntRange(1), default=2, show_default=True,
+              help="Number of changes at a time.")  # fmt: skip
+@click.option("--each", is_flag=True, help="Run the tests for what the simulator finds too.")
+@click.option("--again", is_flag=True, help="Ask the judges again that found nothing before.")
 @click.option("--out", type=click.Path(dir_okay=False, path_type=Path),
               default=Path("sim-failures/mutation.jsonl"), show_default=True,
               help="Results. Those that it has are not computed again.")  # fmt: skip
@@ -55,6 +60,8 @@ def main(
     kinds: tuple[str, ...],
     tests_s: float,
     sim_s: float,
+    batch_s: float,
+    jobs: int,
     each: bool,
     again: bool,
     out: Path,
@@ -62,49 +69,41 @@ def main(
     """Make small wrong changes, and list those that no test and no seed finds."""
     paths = modules()
     if changed is not None:
-        paths = [path for path in paths if path in changed_since(changed)]
+        paths = sorted(changed_since(changed).intersection(paths))
     equivalent = tomllib.loads(EQUIVALENT.read_text(encoding="utf-8"))
     changes = [
         change
         for change in all_changes(paths)
-        if change.name.startswith(only or "")
-        and change.name not in equivalent
-        and (not kinds or change.kind in kinds)
+        if change.name.startswith(only or "") and (not kinds or change.kind in kinds)
     ]
-    picked = drawn(changes, seed)[:count]
+    picked = list(islice(filter(_compiles, drawn(changes, seed)), count))
     known = read_results(out)
-    results: list[Result] = []
-    with Bench() as bench:
-        for number, change in enumerate(picked, start=1):
-            result = known.get(change.name)
-            if result is None or (again and result.survived):
-                try:
-                    result = judged(bench, change, tests_s=tests_s, sim_s=sim_s, each=each)
-                except SyntaxError:
-                    continue
-                except UnsoundError as error:
-                    click.echo(f"python -m tests.mutation: {error}", err=True)
-                    sys.exit(2)
-                append_result(out, result)
-                words = "SURVIVED" if result.survived else result.tests or result.simulator
-                click.echo(f"{number}/{len(picked)} {change.name}: {words}", err=True)
-            results.append(result)
-    click.echo("\n".join(report_lines(results, equivalent)) if results else "nothing to change")
+    results = {change.name: known.get(change.name, result_of(change)) for change in picked}
+    budget = Budget(tests_s, sim_s, batch_s or sim_s, each=each, again=again)
+    due = {
+        change: results[change.name]
+        for change in picked
+        if change.name not in equivalent and budget.asks(results[change.name])
+    }
+    try:
+        for number, result in enumerate(judge_all(due, budget, jobs), start=1):
+            append_result(out, result)
+            results[result.name] = result
+            words = result.simulator or result.tests or "SURVIVED"
+            click.echo(f"{number}/{len(due)} {result.name}: {words:.100}", err=True)
+    except UnsoundError as error:
+        click.echo(f"python -m tests.mutation: {error}", err=True)
+        sys.exit(2)
+    lines = report_lines(list(results.values()), equivalent)
+    click.echo("\n".join(lines) if results else "nothing to change")
 
 
-def judged(bench: Bench, change: Change, *, tests_s: float, sim_s: float, each: bool) -> Result:
-    """Ask the tests, then the simulator. Raises SyntaxError if the change cannot be compiled."""
-    compile(change.applied(bench.source_of(change.path)), change.path, "exec")
-    tests = bench.judge(change, "tests", tests_s) if tests_s else None
-    simulator = None
-    if sim_s and (each or tests is None or not tests.caught_by):
-        simulator = bench.judge(change, "simulator", sim_s)
-    return result_of(
-        change,
-        tests=None if tests is None else tests.caught_by,
-        simulator=None if simulator is None else simulator.caught_by,
-        cpu_s=sum(verdict.cpu_s for verdict in (tests, simulator) if verdict is not None),
-    )
+def _compiles(change: Change) -> bool:
+    try:
+        compile(change.applied((CHECKOUT / change.path).read_bytes()), change.path, "exec")
+    except SyntaxError:
+        return False
+    return True
 
 
 def modules() -> list[str]:
@@ -125,11 +124,10 @@ def all_changes(paths: Sequence[str]) -> list[Change]:
 
 
 def drawn(changes: Sequence[Change], seed: int) -> list[Change]:
-    """Return all changes in the order of a seed, the classes in turn."""
-    chance = Random(seed)
+    """Return all changes in the order of a seed, the classes in turn. Edits elsewhere keep it."""
     classes = [[change for change in changes if change.kind == kind] for kind in CLASSES]
     for each in classes:
-        chance.shuffle(each)
+        each.sort(key=lambda change: sha256(f"{seed}/{change.name}".encode()).digest())
     return [change for row in zip_longest(*classes) for change in row if change is not None]
 
 

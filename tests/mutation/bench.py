@@ -1,9 +1,8 @@
-"""Judges changes in a copy of the checkout: by the nearest tests, then by the simulator.
+"""Judges changes in a copy of the checkout: by the simulator, and by the nearest tests.
 
-The copy lies in a temporary folder, and everything that a trial writes is there too. A trial that
-finds a failure is repeated once without the change: if it fails then as well, nothing was learned,
-and `UnsoundError` says so. Trials have limits of CPU time, time and memory, as a change can make
-loops endless.
+The copy lies in a temporary folder, and everything that a trial writes is there too. A test or seed
+that fails without the change proves nothing, and `UnsoundError` says so. Trials have limits of CPU
+time and memory, as a change can make loops endless.
 """
 
 import json
@@ -15,25 +14,26 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, Literal
+from typing import Any, Final
 
 from attrs import frozen
 
+from tests.mutation.batch import Reach, Surveyed
+from tests.mutation.probes import probed
 from tests.mutation.rules import Change
 
 CHECKOUT: Final = Path(__file__).resolve().parents[2]
 PARTS: Final = ("core", "net", "server", "sim", "jepsen", "tests", "docs", "pyproject.toml")
-FILES: Final = ("net/journal", "net/store", "server/process")
-"""What runs in whole members only, on simulated files."""
 MEMORY_BYTES: Final = 6 << 30
 EXTRA_CPU_S: Final = 60
 """A trial that should have ended this long ago is in an endless loop."""
 _FAILED: Final = re.compile(r"^(?:FAILED|ERROR) (.+?)(?: - .*)?$", re.MULTILINE)
-
-Judge = Literal["tests", "simulator"]
+_SIMULATE: Final = "tests.mutation.simulate"
+_ENDLESS: Final = "endless: the trial did not end in time"
 
 
 class UnsoundError(Exception):
@@ -46,6 +46,7 @@ class Verdict:
 
     caught_by: str
     cpu_s: float
+    runs: int = 0
 
 
 class Bench:
@@ -58,39 +59,82 @@ class Bench:
         self._checkout = checkout
         self._sound: set[str] = set()
         self._writes = 0
+        self._simulator: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> "Bench":
         self._top.mkdir()
+        self._scratch.mkdir()
         for part in PARTS:
             source = self._checkout / part
             if source.is_dir():
                 # The native module would bypass changes in its Python twins.
-                shutil.copytree(source, self._top / part, ignore=shutil.ignore_patterns("*.so"))
+                native = shutil.ignore_patterns("*.so", "target")
+                shutil.copytree(source, self._top / part, ignore=native)
             elif source.exists():
                 shutil.copy2(source, self._top / part)
         return self
 
     def __exit__(self, *_: object) -> None:
+        if self._simulator is not None:
+            with self._simulator:
+                os.killpg(self._simulator.pid, signal.SIGKILL)
         self._folder.cleanup()
 
     def source_of(self, path: str) -> bytes:
         """Return a module as it was when the copy was made."""
         return (self._top / path).read_bytes()
 
-    def judge(self, change: Change, judge: Judge, cpu_s: float) -> Verdict:
-        """Try a change. Raises UnsoundError if what found it fails without the change."""
-        source = self.source_of(change.path)
-        self._write(change.path, change.applied(source))
-        try:
-            found, spent_s = self._trial(change.path, judge, cpu_s, "")
-        finally:
-            self._write(change.path, source)
-        if found and found not in self._sound and "endless" not in found:
-            again, _ = self._trial(change.path, judge, cpu_s, found)
-            if again:
+    def survey(self, changes: Sequence[Change], kind: str, cpu_s: float) -> list[Surveyed]:
+        """Run seeds of a tier with probes for changes. Raises UnsoundError if one fails."""
+        with ExitStack() as stack:
+            for path in {change.path for change in changes}:
+                own = [change for change in changes if change.path == path]
+                stack.enter_context(self._replaced(path, probed(self.source_of(path), own)))
+            code, output, _ = self._run((_SIMULATE, "survey", kind, str(cpu_s)), cpu_s)
+        if code:
+            raise UnsoundError(f"seeds of {kind} end with exit code {code} without any change")
+        lines = [json.loads(line) for line in output.splitlines()]
+        for line in lines:
+            if words := line.pop("words"):
+                raise UnsoundError(f"{line['run']} fails without any change: {words}")
+        return [Surveyed(**line) for line in lines]
+
+    def simulate(self, change: Change, reach: Reach, cpu_s: float) -> Verdict:
+        """Try a change on runs that `survey` has found clean."""
+        if self._simulator is None:
+            self._simulator = self._start((_SIMULATE, "serve"))
+            _answer(self._simulator)
+        assert self._simulator.stdin is not None
+        path = str(self._top / change.path)
+        request = path, change.function, reach.is_imported, cpu_s, reach.runs
+        with self._replaced(change.path, change.applied(self.source_of(change.path))):
+            self._simulator.stdin.write(json.dumps(request).encode() + b"\n")
+            self._simulator.stdin.flush()
+            *runs, end = _answer(self._simulator)
+        found = "".join(f"{each['run']} {each['words']}" for each in runs if each["words"])
+        if end["code"]:
+            found = _ENDLESS if end["code"] == -signal.SIGPROF else f"exit code {end['code']}"
+        return Verdict(found, end["cpu_s"], len(runs))
+
+    def test(self, change: Change, cpu_s: float) -> Verdict:
+        """Try a change on the nearest tests. Raises UnsoundError if one fails without it."""
+        with self._replaced(change.path, change.applied(self.source_of(change.path))):
+            found, spent_s = self._pytest(nearest(change.path, self._top), cpu_s)
+        if found not in ("", _ENDLESS, *self._sound):
+            again = [found] if "::" in found else nearest(change.path, self._top)
+            if self._pytest(again, cpu_s)[0]:
                 raise UnsoundError(f"{found} fails without any change")
             self._sound.add(found)
-        return Verdict(found, round(spent_s, 1))
+        return Verdict(found, spent_s)
+
+    @contextmanager
+    def _replaced(self, path: str, source: bytes) -> Generator[None]:
+        before = self.source_of(path)
+        self._write(path, source)
+        try:
+            yield
+        finally:
+            self._write(path, before)
 
     def _write(self, path: str, source: bytes) -> None:
         """Write a module, with a time of its own: Python compares it with the compiled one."""
@@ -99,41 +143,39 @@ class Bench:
         at_s = int(time.time()) - 1_000_000 + self._writes
         os.utime(self._top / path, (at_s, at_s))
 
-    def _trial(self, path: str, judge: Judge, cpu_s: float, only: str) -> tuple[str, float]:
-        """Run a judge, on all or on one test or seed. Return what failed, and the CPU time."""
-        if judge == "tests":
-            words = ["pytest", "-x", "-p", "no:cacheprovider", "-p", "tests.mutation.within_budget"]
-            words += [f"--cpu-s={cpu_s}", "-rfE", "--tb=no"]
-            words += [only] if "::" in only else nearest(path, self._top)
-        else:
-            target = "files" if path.startswith(FILES) else "decisions"
-            words = ["tests.mutation.simulate", f"--cpu-s={cpu_s}", f"--target={target}"]
-            words += [f"--only={only}"] if re.fullmatch(r"\d:\w+:\d+.*", only) else []
-        code, output, spent_s = self._run(words, cpu_s + EXTRA_CPU_S)
+    def _pytest(self, tests: Sequence[str], cpu_s: float) -> tuple[str, float]:
+        """Run tests. Return the one that failed, and the CPU time."""
+        words = ["pytest", "-x", "-p", "no:cacheprovider", "-p", "tests.mutation.within_budget"]
+        words += [f"--cpu-s={cpu_s}", "-rfE", "--tb=no", *tests]
+        code, output, spent_s = self._run(words, cpu_s)
         if code < 0:
-            return "endless: the trial did not end in time", spent_s
-        if judge == "simulator" and output.startswith("{"):
-            return str(json.loads(output.splitlines()[0])["seed"]), spent_s
+            return _ENDLESS, spent_s
         failed = _FAILED.search(output)
         if failed is not None:
             return failed[1], spent_s
         return f"start: exit code {code}" if code not in (0, 5) else "", spent_s
 
-    def _run(self, words: Sequence[str], cpu_s: float) -> tuple[int, str, float]:
-        """Run a module of the copy under limits. Return its exit code, output and CPU time."""
-        shutil.rmtree(self._scratch, ignore_errors=True)
-        self._scratch.mkdir()
+    def _start(self, words: Sequence[str]) -> "subprocess.Popen[bytes]":
+        """Start a module of the copy, with a limit of memory."""
         environment = {
             **os.environ, "PYTHONPATH": str(self._top), "TMPDIR": str(self._scratch),
             "PYTHONHASHSEED": "1",
         }  # fmt: skip
-        before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        with subprocess.Popen(
+        process = subprocess.Popen(
             (sys.executable, "-m", *words), cwd=self._top, env=environment, start_new_session=True,
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-        ) as process:  # fmt: skip
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+        )  # fmt: skip
+        resource.prlimit(process.pid, resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
+        return process
+
+    def _run(self, words: Sequence[str], cpu_s: float) -> tuple[int, str, float]:
+        """Run a module that should end after `cpu_s`. Return its exit code, output and CPU time."""
+        shutil.rmtree(self._scratch, ignore_errors=True)
+        self._scratch.mkdir()
+        cpu_s += EXTRA_CPU_S
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        with self._start(words) as process:
             resource.prlimit(process.pid, resource.RLIMIT_CPU, (int(cpu_s), int(cpu_s) + 1))
-            resource.prlimit(process.pid, resource.RLIMIT_AS, (MEMORY_BYTES, MEMORY_BYTES))
             try:
                 output = process.communicate(timeout=cpu_s * 10)[0]
             except subprocess.TimeoutExpired:
@@ -145,6 +187,16 @@ class Bench:
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         spent_s = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
         return process.returncode, output.decode("utf-8", "replace"), spent_s
+
+
+def _answer(simulator: "subprocess.Popen[bytes]") -> list[dict[str, Any]]:
+    """Read the lines of one request. The last has the exit code."""
+    lines: list[dict[str, Any]] = []
+    for line in simulator.stdout or ():
+        lines.append(json.loads(line))
+        if "code" in lines[-1]:
+            return lines
+    raise UnsoundError("the simulator does not start without any change")
 
 
 def nearest(path: str, top: Path = CHECKOUT) -> list[str]:

@@ -18,9 +18,13 @@ class Result:
     path: str
     line: int
     diff: str
-    tests: str | None
-    simulator: str | None
-    cpu_s: float
+    tests: str | None = None
+    simulator: str | None = None
+    cpu_s: float = 0.0
+    reached: int = 0
+    """Number of the batch's runs that come to the change."""
+    repeated: int = 0
+    """Number of those that ran with it."""
 
     @property
     def survived(self) -> bool:
@@ -28,11 +32,9 @@ class Result:
         return not self.tests and not self.simulator
 
 
-def result_of(change: Change, *, tests: str | None, simulator: str | None, cpu_s: float) -> Result:
-    """Return the result for a change."""
-    return Result(
-        change.name, change.kind, change.path, change.line, change.diff, tests, simulator, cpu_s
-    )
+def result_of(change: Change) -> Result:
+    """Return the result for a change that no judge was asked about."""
+    return Result(change.name, change.kind, change.path, change.line, change.diff)
 
 
 def read_results(file: Path) -> dict[str, Result]:
@@ -52,28 +54,37 @@ def append_result(file: Path, result: Result) -> None:
 
 def report_lines(results: Sequence[Result], equivalent: Mapping[str, str]) -> Iterator[str]:
     """Yield the table of classes, then the survivors by module."""
-    yield f"{'class':<12}{'changes':>8}{'tests':>8}{'simulator':>11}{'survived':>10}"
+    row = "{:<12}{:>8}{:>12}{:>11}{:>9}{:>10}".format
+    yield row("class", "changes", "equivalent", "simulator", "tests", "survived")
     for kind in (*CLASSES, "all"):
         mine = [each for each in results if kind in (each.kind, "all")]
+        wrong = [each for each in mine if each.name not in equivalent]
         if mine:
-            tests, simulator = (_share(judged) for judged in zip(*map(_judged, mine), strict=True))
-            survived = sum(each.survived for each in mine)
-            yield f"{kind:<12}{len(mine):>8}{tests:>8}{simulator:>11}{survived:>10}"
-    yield "tests, simulator: found / asked. The simulator is asked if the tests find nothing."
-    if equivalent:
-        yield f"{len(equivalent)} equivalent changes are left out: tests/mutation/equivalent.toml"
+            simulator = _share(each.simulator for each in wrong)
+            tests = _share(each.tests for each in wrong)
+            survived = sum(each.survived for each in wrong)
+            yield row(kind, len(mine), len(mine) - len(wrong), simulator, tests, survived)
+    yield "simulator, tests: found / asked. The tests are asked if the simulator finds nothing."
+    yield "equivalent: tests/mutation/equivalent.toml has the reasons."
     path = ""
     for each in sorted(results, key=lambda each: (each.path, each.line)):
-        if each.survived:
+        if each.survived and each.name not in equivalent:
             if each.path != path:
                 path = each.path
                 yield f"\n{path}"
-            yield f"  {each.name}  line {each.line}"
+            yield f"  {each.name}  line {each.line}: {_lacking(each)}"
             yield from (f"    {line}" for line in each.diff.splitlines())
 
 
-def _judged(result: Result) -> tuple[str | None, str | None]:
-    return result.tests, result.simulator
+def _lacking(result: Result) -> str:
+    """Return what the simulator would need to find a change."""
+    if result.simulator is None:
+        return "not simulated"
+    if not result.reached:
+        return "no seed comes here, it needs a plan"
+    if result.repeated < result.reached:
+        return f"{result.repeated} of the {result.reached} seeds that come here ran, it needs time"
+    return f"all {result.reached} seeds that come here pass, it needs a check"
 
 
 def _share(judged: Iterable[str | None]) -> str:

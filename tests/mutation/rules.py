@@ -65,6 +65,11 @@ class Change:
     """It replaces the bytes from `start` to `end`."""
     diff: str
 
+    @property
+    def function(self) -> str:
+        """The qualified name of the changed function."""
+        return self.name.split(":")[1]
+
     def applied(self, source: bytes) -> bytes:
         """Return the module with the change."""
         return source[: self.start] + self.text + source[self.end :]

@@ -1,75 +1,128 @@
-"""Runs seeds of the simulator until one fails or the CPU time is used up, and prints the failure.
+"""Runs seeds of the simulator for the bench, in its copy of the checkout.
 
-    python -m tests.mutation.simulate --cpu-s 30            # seeds from 0
-    python -m tests.mutation.simulate --only 1:raft:7       # one of them
+    python -m tests.mutation.simulate survey 1 30       # seeds of tier 1 from 0, for 30 CPU seconds
+    python -m tests.mutation.simulate run 30 1:7 2:0    # these tiers and seeds, until one fails
+    python -m tests.mutation.simulate serve             # `run` for each line of input
 
-Plans of tier 1 on the Raft engine get most of the time; whole members get more if files are at
-stake. The output is one line of JSON, with the run and its verdict; none if all runs were clean.
+Results are lines of JSON. Most changes are found sooner than the simulator is imported, so `serve`
+imports it once, and replaces the changed function in a child process.
 """
 
 import gc
 import json
+import os
+import signal
+import sys
 import time
 import traceback
-from typing import NamedTuple
-
-import click
+from collections.abc import Iterator, Sequence
+from importlib import import_module
+from itertools import count
+from pathlib import Path
+from types import CodeType, FunctionType
+from typing import Final
 
 from sim.batches.trial import attempt, batch_plan
-from sim.histories.ops import Json
+from sim.plans.plan import FUZZERS
+from tests.mutation.probes import HITS
 
-TARGETS = {
-    "decisions": (((1, "raft"), 0.65), ((1, "perfect"), 0.15), ((2, "raft"), 0.2)),
-    "files": (((1, "raft"), 0.1), ((2, "raft"), 0.55), ((2, "local"), 0.35)),
-}
-"""Shares of the CPU time, for each tier and engine."""
+ENDLESS_S: Final = 15
+"""A run that takes more CPU time ends the process."""
 
 
-class Seed(NamedTuple):
-    """One run."""
-
-    tier: int
-    engine: str
-    seed: int
-
-
-@click.command()
-@click.option("--cpu-s", default=30.0)
-@click.option("--target", type=click.Choice(tuple(TARGETS)), default="decisions")
-@click.option("--only", default="")
-def main(cpu_s: float, target: str, only: str) -> None:
-    """Run seeds until one fails."""
-    gc.collect()
-    gc.freeze()
-    if only:
-        tier, engine, number = only.split(":")
-        failure_of(Seed(int(tier), engine, int(number)))
-        return
-    spent = dict.fromkeys((kind for kind, _ in TARGETS[target]), 0.0)
-    done = dict.fromkeys(spent, 0)
-    while time.process_time() < cpu_s:
-        kind = min(TARGETS[target], key=lambda each: spent[each[0]] / each[1])[0]
-        began_s = time.process_time()
-        if failure_of(Seed(*kind, done[kind])):
-            return
-        spent[kind] += time.process_time() - began_s
-        done[kind] += 1
-
-
-def failure_of(run: Seed) -> bool:
-    """Run a seed, print its failure, and return whether there was one."""
-    given: dict[str, Json] = {"engine": run.engine}
-    if run.engine == "local":
-        given["members"] = 1
+def failure_of(run: str) -> str:
+    """Run "TIER:SEED" as `trine sim run` does, and return its first verdict; "" if it is clean."""
+    tier, seed = map(int, run.split(":"))
+    signal.setitimer(signal.ITIMER_PROF, ENDLESS_S)
     try:
-        trial = attempt(batch_plan(run.seed, given, tier=run.tier), tier=run.tier)
-        told = [f"{found.klass}: {found.why}" for found in trial.found[:1]]
+        found = attempt(batch_plan(seed, {}, tier=tier), tier=tier).found
     except Exception as error:  # An error that no member expects also ends a real one.
-        told = [traceback.format_exception_only(error)[-1].strip()]
-    for words in told:
-        click.echo(json.dumps({"seed": ":".join(map(str, run)), "words": words}))
-    return bool(told)
+        return traceback.format_exception_only(error)[-1].strip()
+    gc.collect()
+    return f"{found[0].klass}: {found[0].why}" if found else ""
+
+
+def survey(kind: str, cpu_s: float) -> None:
+    """Print the cost of each run and the probes that it reaches; first those that imports reach."""
+    _say(run="", cpu_s=0, hits=HITS, words="")
+    for seed in count():
+        HITS.clear()
+        began_s = time.process_time()
+        words = failure_of(f"{kind}:{seed}")
+        _say(run=f"{kind}:{seed}", cpu_s=time.process_time() - began_s, hits=HITS, words=words)
+        if time.process_time() >= cpu_s:
+            return
+
+
+def run_all(cpu_s: float, runs: Sequence[str]) -> None:
+    """Print each run's verdict, until one fails or the time is used up."""
+    for run in runs:
+        words = failure_of(run)
+        _say(run=run, words=words[:300])
+        if words or time.process_time() >= cpu_s:
+            return
+
+
+def serve(functions: Sequence[FunctionType]) -> None:
+    """Answer each request with the lines of `run_all`, then with exit code and CPU time."""
+    _say(code=0, cpu_s=0)
+    for line in sys.stdin:
+        path, function, is_imported, cpu_s, runs = json.loads(line)
+        child = os.fork()
+        if not child:
+            if is_imported or not _reload(Path(path), function, functions):
+                words = ("-m", "tests.mutation.simulate", "run", str(cpu_s), *runs)
+                os.execv(sys.executable, (sys.executable, *words))
+            run_all(cpu_s, runs)
+            os._exit(0)
+        _, status, used = os.wait4(child, 0)
+        _say(code=os.waitstatus_to_exitcode(status), cpu_s=used.ru_utime + used.ru_stime)
+
+
+def _reload(path: Path, name: str, functions: Sequence[FunctionType]) -> bool:
+    """Give a function the code that its file has now. False if that takes a new process."""
+    new = [
+        code
+        for code in _codes(compile(path.read_bytes(), str(path), "exec"))
+        if code.co_qualname == name
+    ]
+    old = [
+        each
+        for each in functions
+        if each.__code__.co_filename == str(path)
+        and each.__code__.co_qualname.partition(".<locals>")[0] == name
+    ]
+    if len(new) != 1 or len(old) != 1 or old[0].__code__.co_freevars != new[0].co_freevars:
+        return False
+    old[0].__code__ = new[0]
+    return True
+
+
+def _codes(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for each in code.co_consts:
+        if isinstance(each, CodeType):
+            yield from _codes(each)
+
+
+def _say(**fields: object) -> None:
+    print(json.dumps(fields), flush=True)
+
+
+def main(command: str, *words: str) -> None:
+    """Run one of the three commands."""
+    for name in ("sim.tier_2.tier2", *(f"sim.fuzzers.{each}" for each in FUZZERS)):
+        import_module(name)
+    functions = [each for each in gc.get_objects() if type(each) is FunctionType]
+    gc.freeze()
+    gc.disable()
+    if command == "survey":
+        survey(words[0], float(words[1]))
+    elif command == "run":
+        run_all(float(words[0]), words[1:])
+    else:
+        serve(functions)
 
 
 if __name__ == "__main__":
-    main()
+    main(*sys.argv[1:])

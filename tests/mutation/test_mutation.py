@@ -6,12 +6,16 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from attrs import evolve
 
 from tests.mutation.__main__ import EQUIVALENT, all_changes, drawn, modules
+from tests.mutation.batch import Surveyed, reach_of
 from tests.mutation.bench import CHECKOUT, Bench, UnsoundError, nearest
+from tests.mutation.probes import HITS, probed
 from tests.mutation.report import append_result, read_results, report_lines, result_of
 from tests.mutation.rules import CLASSES, Change, changes_of, siblings_of
 
+IMPORTS = Surveyed("", 0.0, {})
 PRODUCT = '''\
 """A module."""
 
@@ -117,8 +121,7 @@ def test_a_tested_line_is_guarded_and_another_is_not(checkout: Path) -> None:
     changes = {c.kind: c for c in changes_of("core/steps.py", STEPS.encode(), {})}
     with Bench(checkout) as bench:
         found = {
-            kind: bench.judge(changes[kind], "tests", 10.0).caught_by
-            for kind in ("off by one", "boundary")
+            kind: bench.test(changes[kind], 10.0).caught_by for kind in ("off by one", "boundary")
         }
         assert bench.source_of("core/steps.py") == STEPS.encode()
     assert found == {
@@ -131,14 +134,34 @@ def test_a_test_that_always_fails_finds_nothing(checkout: Path) -> None:
     (checkout / "tests/core/test_steps.py").write_text("def test_it():\n    assert 0\n")
     change = changes_of("core/steps.py", STEPS.encode(), {})[0]
     with Bench(checkout) as bench, pytest.raises(UnsoundError, match="fails without any change"):
-        bench.judge(change, "tests", 10.0)
+        bench.test(change, 10.0)
 
 
 def test_the_simulator_finds_a_transaction_that_takes_the_wrong_branch() -> None:
     changes = all_changes(["core/apply/txn.py"])
     change = next(c for c in changes if c.kind == "extreme" and "all(" in c.diff)
+    same = evolve(change, name=f"{change.name}:same", text=b"all")
     with Bench() as bench:
-        assert bench.judge(change, "simulator", 10.0).caught_by
+        reach = reach_of(change, {"1": bench.survey([change], "1", 4.0), "2": [IMPORTS]}, 10.0)
+        assert bench.simulate(change, reach, 10.0).caught_by.startswith("1:")
+        assert bench.simulate(change, reach._replace(is_imported=True), 10.0).caught_by
+        assert bench.simulate(same, reach, 0.1).caught_by == ""
+
+
+def test_probes_count_the_values_for_which_a_change_matters() -> None:
+    changes = changes_of("core/steps.py", STEPS.encode(), {})
+    module = {}
+    exec(probed(STEPS.encode(), changes), module)
+    HITS.clear()
+    assert [module["wide"](at) for at in (6, 7, 8)] == [False, False, True]
+    counts = {change.kind: HITS[change.name] for change in changes}
+    assert counts == {"off by one": 0, "boundary": 1, "comparison": 3}
+
+
+def test_only_runs_of_the_batch_that_come_to_a_change_are_repeated() -> None:
+    (change, *_) = changes_of("net/journal/steps.py", STEPS.encode(), {})
+    runs = [Surveyed(f"2:{at}", 1.0, {change.name: hits}) for at, hits in enumerate((1, 0, 9, 5))]
+    assert reach_of(change, {"2": [IMPORTS, *runs]}, 3.0) == (("2:2", "2:0"), False)
 
 
 def test_every_module_has_its_nearest_tests() -> None:
@@ -149,15 +172,18 @@ def test_every_module_has_its_nearest_tests() -> None:
 def test_results_are_kept_and_survivors_listed(tmp_path: Path) -> None:
     found, missed = drawn(changes_of("core/steps.py", STEPS.encode(), {}), seed=1)[:2]
     results = [
-        result_of(found, tests="tests/a.py::test_a", simulator=None, cpu_s=1.0),
-        result_of(missed, tests="", simulator="", cpu_s=2.0),
+        evolve(result_of(found), simulator="1:7 watch/unique"),
+        evolve(result_of(missed), simulator="", tests=""),
     ]
     for result in results:
         append_result(tmp_path / "out/results.jsonl", result)
     assert list(read_results(tmp_path / "out/results.jsonl").values()) == results
     lines = list(report_lines(results, {}))
-    assert lines[3].split() == ["all", "2", "1/2", "0/1", "1"]
-    assert lines[-3:] == [f"  {missed.name}  line {missed.line}", *(
+    assert lines[3].split() == ["all", "2", "0", "1/2", "0/1", "1"]
+    excused = list(report_lines(results, {missed.name: "a reason"}))
+    assert excused[3].split() == ["all", "2", "1", "1/1", "0/0", "0"]
+    lacks = "no seed comes here, it needs a plan"
+    assert lines[-3:] == [f"  {missed.name}  line {missed.line}: {lacks}", *(
         f"    {line}" for line in missed.diff.splitlines()
     )]  # fmt: skip
 
