@@ -82,3 +82,8 @@ def test_few_revisions_are_left_alone() -> None:
     policy = KeepNewest(100)
     told = [policy.step(each * REVISION_INTERVAL_MS, 100) for each in range(5)]
     assert told == [None] * 5
+
+
+def test_the_first_compaction_comes_after_a_retention_of_no_whole_hours():
+    policy = KeepPeriod(90 * 60_000)
+    assert next(minute for minute in range(200) if policy.step(minute * 60_000, 5)) == 90

@@ -112,3 +112,18 @@ def test_unrelated_values_stay_whole_and_are_tried_seldom() -> None:
         slices += state.change_count >= state.deltas.due_at
         catch_up(state)
     assert (delta_count(state), slices) == (0, 2)
+
+
+@pytest.mark.parametrize(
+    ("limits", "taken"), [({}, 4), ({"recent_changes": 3}, 3), ({"slice_bytes": 2_000}, 2)]
+)
+def test_a_slice_passes_over_small_and_new_keys_up_to_its_limits(monkeypatch, limits, taken):
+    monkeypatch.setattr(superseded, "RULE", superseded.Rule(recent_changes=0)._replace(**limits))
+    state, text = State(), Random(1).randbytes(1_000)
+    for ending in (b"1", b"2"):
+        for key in (b"a", b"b", b"c", b"d"):
+            for put in (Put(key + ending), Put(b"small", ending), Put(key, text + ending)):
+                do(state, put)
+    state.deltas.step(state.changes, state.index.history, state.change_count)
+    kinds = [type(older[0]) for older in state.index.history.values()]
+    assert kinds.count(superseded.DeltaVersion) == taken

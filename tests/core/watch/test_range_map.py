@@ -42,3 +42,11 @@ def test_ten_thousand_ranges_stay_quick_to_search() -> None:
         begin = b"%06d" % number
         ranges_by_key.add(begin, begin + b"5", number)
     assert ranges_by_key.matching(b"0042421") == (4242,)
+
+
+def test_a_removed_prefix_does_not_match_beside_another_of_its_length():
+    ranges = RangeMap()
+    ranges.add(b"a", b"b", "first")
+    ranges.add(b"c", b"d", "second")
+    ranges.remove(b"a", b"b")
+    assert [ranges.matching(key) for key in (b"a1", b"c1")] == [(), ("second",)]

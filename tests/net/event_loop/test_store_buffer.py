@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from core.apply.machine import apply
 from core.events.inputs import CommandReceived, Committed
 from core.model.operations import (
     AlarmSet,
@@ -19,6 +20,7 @@ from core.model.operations import (
 from core.mvcc.compaction import is_scrubbed
 from core.mvcc.invariants import check
 from core.mvcc.loading import load
+from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
 from core.node import Node
 from net.disk import DiskFull
@@ -30,6 +32,7 @@ from net.store.batch import Batch
 from net.store.errors import StoreHeld
 from net.store.store import Store
 from server.process.recover import facts_of
+from sim.tier_1.models import Rows, StoreModel
 from tests.support.driver_world import CONFIG, DriverWorld, put
 from tests.support.stores import rows_of
 
@@ -203,3 +206,29 @@ def test_dead_rows_leave_in_the_order_of_the_table() -> None:
     rows.add(numbers)
     taken = [(rows.take(400), bool(rows)) for _ in range(3)]
     assert taken == [(sorted(numbers)[at : at + 400], at < 800) for at in (0, 400, 800)]
+
+
+def gather_put(buffer, state, value=b"v"):
+    state.applied_index += 1
+    buffer.add(apply(state, Put(b"k", value), state.applied_index, 1, PageCounts()), 0)
+
+
+def test_rows_are_due_by_their_age_or_their_bytes():
+    buffer = StoreBuffer(state := State(), Pace(flush_delay_ms=100, flush_bytes=10))
+    gather_put(buffer, state)
+    assert [buffer.is_due(at_ms) for at_ms in (99, 100)] == [False, True]
+    gather_put(buffer, state, bytes(9))
+    assert buffer.is_due(0)
+
+
+def test_rows_that_waited_are_written_in_batches_of_the_usual_size():
+    buffer, store = StoreBuffer(state := State(), Pace(flush_rows=2)), StoreModel(Rows(), 1)
+    for _ in range(4):
+        gather_put(buffer, state)
+        buffer.wait(0)
+    buffer.flush_some(store, 0)
+    assert [len(batch.changes) for batch in store.batches] == [2]
+    gather_put(buffer, state)
+    for _ in range(2):
+        buffer.flush_some(store, 0)
+    assert [len(batch.changes) for batch in store.batches] == [2, 2, 1]

@@ -3,18 +3,25 @@
 import shutil
 from itertools import count
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from core.cluster.incarnations import LIVES_MAX
 from net.backup.snapshot import restore
 from net.disk import RealDisk
+from net.event_loop.founding import found
+from net.journal import SnapshotMark
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.peers.greeter import Incarnation
 from net.store.batch import Identity
+from server.process.incarnation import founding_index
 from server.process.recover import Directory, Opened, RefusedToStartError, open_member
+from sim.consensus.engines import founders
+from sim.environment.disk import SimDisk
 from tests.server.process.test_recover import CONFIG, opened_at, put, turn
+from tests.support.journals import open_journal
 
 _DRAWN = count(1_000)
 
@@ -121,3 +128,11 @@ def test_members_restored_from_one_file_are_of_one_lineage(tmp_path: Path) -> No
     assert a.lineage == b.lineage != c.lineage
     assert 0 not in (a.lineage, c.lineage)
     assert len({a.number, b.number, c.number}) == 3
+
+
+def test_only_a_log_of_founders_is_unused():
+    journal, _ = open_journal(SimDisk(Random(0)))
+    found(journal, founders(3), own=1, after=0, begins=True)
+    assert founding_index(journal) == 3
+    journal.append([SnapshotMark(9, 2, b"").frame()])
+    assert founding_index(journal) == 0
