@@ -389,7 +389,9 @@ class Mesh:
     def _warn_of_lost_quorum(self, member: int) -> None:
         """Warn that a member's new data directory waits for a leader to enter it in the log."""
         greeter = self.greeter
-        if greeter is not None and not greeter.is_alone and not greeter.claim().has_leader:
+        if greeter is None or greeter.claim().standing == Standing.EMPTY:
+            return
+        if not greeter.is_alone and not greeter.claim().has_leader:
             self.log.warn_every(
                 LOST_QUORUM_LOG_MS,
                 "a member lost its data directory and cannot rejoin without a leader: start the "
