@@ -146,7 +146,8 @@ class Bench:
     def _pytest(self, tests: Sequence[str], cpu_s: float) -> tuple[str, float]:
         """Run tests. Return the one that failed, and the CPU time."""
         words = ["pytest", "-x", "-p", "no:cacheprovider", "-p", "tests.mutation.within_budget"]
-        words += [f"--cpu-s={cpu_s}", "-rfE", "--tb=no", *tests]
+        # pytest's own folders would make the paths of Unix sockets too long.
+        words += [f"--basetemp={self._scratch}/t", f"--cpu-s={cpu_s}", "-rfE", "--tb=no", *tests]
         code, output, spent_s = self._run(words, cpu_s)
         if code < 0:
             return _ENDLESS, spent_s
