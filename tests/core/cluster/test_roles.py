@@ -4,7 +4,7 @@ import pytest
 
 from core.cluster.peer_status import PeerStatus
 from core.cluster.reconfig_check import LeaderView
-from core.cluster.roles import LOST_MS, next_assignment
+from core.cluster.roles import LOST_MS, next_assignment, replacement
 from core.model.members import Member, MemberRole
 from core.model.operations import RoleAssign
 
@@ -133,3 +133,9 @@ def test_the_steps_come_to_an_end_with_all_that_can_be_had(
     assert len(covered) == min(len(reachable), 3 if len(table) > 2 else 1)
     assert table[LEADER].votes
     assert sum(each.votes for each in there) == min(3, len(there) if len(table) > 2 else 1)
+
+
+def test_only_a_member_in_sync_replaces_a_voter() -> None:
+    given = view("vvvss", behind="4")
+    assert replacement(given, 2) == given.members[5]
+    assert replacement(view("vvvss", behind="45"), 2) is None

@@ -1,5 +1,6 @@
 """CRC-32C of any length and in any pieces equals the result of its definition."""
 
+import tracemalloc
 from random import Random
 
 import pytest
@@ -52,3 +53,16 @@ def test_pieces_make_no_difference() -> None:
             at += size
         checksum.add(pieces)
         assert checksum.value == crc32c(data[:at])
+
+
+def test_a_checksum_does_not_keep_its_message() -> None:
+    checksum, chance = Checksum(), Random(1)
+    tracemalloc.start()
+    try:
+        before = tracemalloc.get_traced_memory()[0]
+        for _ in range(40):
+            checksum.add([chance.randbytes(50_000)])
+        kept_bytes = tracemalloc.get_traced_memory()[0] - before
+    finally:
+        tracemalloc.stop()
+    assert kept_bytes < 1_000_000

@@ -1,5 +1,7 @@
 """The journal's records are read back exactly, and no other bytes are accepted."""
 
+import zlib
+
 from hypothesis import given, strategies as st
 
 from core.model.ids import Index, MemberId, Term
@@ -119,3 +121,8 @@ def test_the_known_records_come_back_from_their_frames(
     assert HardState.of(state.frame()) == state
     assert SnapshotMark.of(mark.frame()) == mark
     assert StoreSwitch.of(switch.frame()) == switch
+
+
+def test_a_right_checksum_does_not_make_other_bytes_a_header() -> None:
+    body = b"x" * (HEADER_BYTES - 4)
+    assert decode_header(body + zlib.crc32(body).to_bytes(4, "little")) is None

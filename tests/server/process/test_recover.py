@@ -12,9 +12,10 @@ from core.model.operations import Put
 from core.mvcc.state import drop_member
 from core.node import NodeConfig
 from net.backup.snapshot import restore
-from net.disk import DiskLocked, RealDisk
+from net.disk import DiskFull, DiskLocked, RealDisk
 from net.event_loop.driver import Synced
 from net.event_loop.founding import to_pack
+from net.journal import Journal
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
@@ -263,3 +264,25 @@ def test_a_member_that_was_removed_does_not_start(tmp_path: Path) -> None:
     member.close()
     with pytest.raises(RefusedToStartError, match="permanently removed from the cluster"):
         founded_at(tmp_path, ME)
+
+
+def test_a_start_on_a_full_disk_deletes_the_reserve_and_knows_that_the_disk_is_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    member = opened_at(tmp_path)
+    turn(member)
+    put(member, b"/a")
+    member.close()
+    reserve, open_journal = tmp_path / "reserve", Journal.open
+    reserve.write_bytes(b"r" * 4096)
+
+    def open_if_there_is_space(*arguments, **options):
+        if reserve.exists():
+            raise DiskFull(str(tmp_path))
+        return open_journal(*arguments, **options)
+
+    monkeypatch.setattr(Journal, "open", open_if_there_is_space)
+    again = opened_at(tmp_path)
+    assert again.driver.disk_full
+    assert list(again.driver.node.state.index.live) == [b"/a"]
+    again.close()
