@@ -122,8 +122,8 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
         if outlook.begins_alone and member is None and (claim.has_leader or is_unused):
             return Verdict.YIELDS
     if own.standing == Standing.EMPTY:
-        # Another empty one has nothing to teach, and may be a voter that lost its disk. Over this
-        # connection it would vote and acknowledge, should this member lead later.
+        # An empty peer has no log to send, and may be a voter that lost its disk. If this member
+        # led later, it would count that peer's votes and acknowledgements.
         return Verdict.WAITS if claim.standing == Standing.EMPTY else Verdict.COUNTS
     if claim.standing == Standing.EMPTY:
         return _judge_newcomer(member, claim, met)

@@ -54,7 +54,7 @@ class Votes:
         elif isinstance(message, PreVoteResponse):
             if replica.membership.votes(peer) and not decisions.is_leader:
                 elections.grant_pre_vote(peer, message.term)
-                # Its disk may have filled since it asked.
+                # This member's disk may have filled since it sent PreVote.
                 if elections.has_pre_votes(replica.membership.majority) and self.may_campaign():
                     self.campaign(handed=False)
         elif isinstance(message, RequestVoteResponse):
