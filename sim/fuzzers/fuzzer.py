@@ -15,7 +15,7 @@ class Setting(NamedTuple):
 
     chance: Random
     steps: list[tuple[object, ...]]
-    """What happened. It becomes text only if somebody reads it."""
+    """The steps taken so far, unformatted: most runs never print them."""
     cleanup: ExitStack
 
 

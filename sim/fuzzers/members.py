@@ -121,7 +121,7 @@ class MembersFuzzer(CoreFuzzer):
         return is_free and self.state.applied_term == self.term
 
     def _check_own(self, command: ops.Command) -> None:
-        assert isinstance(command, ops.RoleAssign | ops.MemberIdentify), "nobody asked for it"
+        assert isinstance(command, ops.RoleAssign | ops.MemberIdentify), "an unrequested change"
         same("obstacle", self._refusal(command), None)
         members = self._table.members
         if command.id == ME:

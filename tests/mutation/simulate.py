@@ -36,7 +36,7 @@ def failure_of(run: str) -> str:
     signal.setitimer(signal.ITIMER_PROF, ENDLESS_S)
     try:
         found = attempt(batch_plan(seed, {}, tier=tier), tier=tier).found
-    except Exception as error:  # An error that no member expects also ends a real one.
+    except Exception as error:  # A crash is a finding: it would end a real member too.
         return traceback.format_exception_only(error)[-1].strip()
     gc.collect()
     return f"{found[0].klass}: {found[0].why}" if found else ""
