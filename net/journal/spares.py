@@ -20,6 +20,9 @@ _WRITE_BYTES = 4096
 created them, and later counts a whole block as written for each small write that is synced."""
 _READY = 1
 """Segments kept ready. One is enough: writing a segment takes longer than preparing one."""
+_RECYCLED_MAX = 3
+"""Segments kept ready if they need no zeros. A full log drops two at once, while one is ready: if
+those were deleted, every byte of the journal would be written twice."""
 
 FILLING_SUFFIX = ".new"
 SPARING_SEGMENT_BYTES = 4 << 20
@@ -133,7 +136,7 @@ class Spares:
         """Give the file a new number, so that its old content does not verify, or delete it."""
         path = segment_path(self._directory, number)
         fits = self._disk.size_bytes(path) == self._segment_bytes
-        if not keep or not fits or len(self._ready) >= _READY:
+        if not keep or not fits or len(self._ready) >= _RECYCLED_MAX:
             self._disk.unlink(path)
             self._disk.sync_directory(self._directory)
             return

@@ -112,7 +112,7 @@ class JournalFuzzer(DiskFuzzer):
         assert not all(journal.prepare_next() for _ in range(200)), "it prepares without end"
         found = scan.survey(self.copy_of_disk(), _DIRECTORY)
         same("segments", (*found.accepted, *found.leftover), (journal.end.segment,))
-        assert len(found.spare) <= max(2, self._spares), f"it has prepared {found.spare}"
+        assert len(found.spare) <= max(3, self._spares), f"it has prepared {found.spare}"
 
     def _change_key(self) -> None:
         """Add a key. After the next start the others are not needed, and no text is readable."""

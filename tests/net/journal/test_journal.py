@@ -151,9 +151,24 @@ def test_dropping_frees_whole_segments_and_never_the_newest(disk: SimDisk) -> No
     journal.drop_to(Index(40))
     assert first < journal.first_index <= 40
     prepare_all(journal)
-    assert len(disk.list_directory(DIRECTORY)) == 2
+    assert len(disk.list_directory(DIRECTORY)) == 1 + 3  # Three are kept for reuse.
     again, recovered = reopened(disk)
     assert (again.first_index, recovered.last_index) == (journal.first_index, 40)
+
+
+def test_a_log_that_drops_two_segments_at_once_writes_no_more_zeros(disk: SimDisk) -> None:
+    journal, _ = open_journal(disk)
+    counts = []
+    for index in range(1, 200):
+        journal.append([pack(index, bytes(300))])
+        journal.sync()
+        prepare_all(journal)
+        if journal.end.segment - journal.locate(journal.first_index).segment == 2:
+            journal.drop_to(Index(index))
+            prepare_all(journal)
+        counts.append(len(disk.list_directory(DIRECTORY)))
+    assert journal.end.segment > 10
+    assert set(counts[counts.index(4) :]) == {4}
 
 
 def test_a_dropped_segment_stays_until_what_follows_is_durable(disk: SimDisk) -> None:
