@@ -223,6 +223,10 @@ class RealFile:
         self.path = path
         self._descriptor = descriptor
 
+    def fileno(self) -> int:
+        """Return the descriptor, which stays this object's."""
+        return self._descriptor
+
     def read(self, offset: int, size_bytes: int) -> bytes:
         data = os.pread(self._descriptor, size_bytes, offset)
         if len(data) == size_bytes or not data:

@@ -43,7 +43,10 @@ from net.faultpoint import faultpoint
 from net.observe.telemetry import Logger
 from net.pb import health_pb2, rpc_pb2 as pb
 from net.store.connection import is_real
+from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed
+from net.store.files import wal_path
+from net.store.freeing import close_in_pieces
 from net.store.seal import Backup
 from net.store.store import Copy, Store, retire
 
@@ -211,6 +214,8 @@ class Maintenance:
         """
         if now_ms < self._next_pieces_ms:
             return self._next_pieces_ms
+        if not self._sending:
+            return None
         left = SNAPSHOT_PIECES
         for sending in list(self._sending.values()):
             stream = sending.call.stream
@@ -341,10 +346,14 @@ class Maintenance:
     def _switch(self, generation: int) -> None:
         faultpoint("switch.before")
         driver = self._driver
+        # While the old files are open, deleting them frees no block, and so takes no time.
+        disk, path = plain_of(self._disk), driver.store.path
+        wal = wal_path(disk, path)
+        old = [disk.open(wal, writable=False)] if disk.exists(wal) else []
         driver.store.close()
-        old = self._disk.open(driver.store.path, writable=False)
+        old.append(disk.open(path, writable=False))
         driver.store = Store.open(self._disk, self._directory, generation=generation, vfs=self._vfs)
-        self._let_go(old)
+        self._let_go(*old)
         faultpoint("switch.after")
         self._log.info("finished defragment", size_bytes=driver.store.size_bytes())
         self._finish_defragment(None)
@@ -458,12 +467,12 @@ class Maintenance:
         self._disk.unlink(sending.path)
         self._let_go(sending.file)
 
-    def _let_go(self, file: File) -> None:
-        """Close an unlinked file in the helper thread, because closing it frees its blocks.
+    def _let_go(self, *files: File) -> None:
+        """Close unlinked files in the helper thread, because closing them frees their blocks.
 
         Freeing 2 GiB takes 250 ms of CPU.
         """
-        self.jobs.append((Job("free", file.close), lambda _: None))
+        self.jobs.append((Job("free", partial(close_in_pieces, *files)), lambda _: None))
 
 
 def _header_body(framed: bytes) -> bytes:
