@@ -64,6 +64,7 @@ from server.encryption.directory import (
     encrypt_store,
     mark_encrypted,
 )
+from server.process.heap_pages import fetched_ahead
 from server.process.identity import cluster_id
 from server.process.incarnation import began_alone, configured_for, founding_index, identify
 from server.process.refusals import RefusedToStartError as RefusedToStartError
@@ -444,7 +445,8 @@ def load_received(store: Store) -> Steps[tuple[State, list[int]]]:
 def _load(store: Store) -> tuple[State, list[int]]:
     gc.disable()
     try:
-        return _read(store)
+        with fetched_ahead(store.size_bytes()):
+            return _read(store)
     except BrokenStateError as error:
         raise RefusedToStartError(
             f"{store.path} is inconsistent: {error}; run trine check, then restore a snapshot"
