@@ -2,9 +2,11 @@
 
 Each cluster runs alone, first without a client, then with watches and a few writes a second, as a
 small Kubernetes cluster has them. Figures are sums over all members: CPU time, wake-ups of threads
-and bytes written (both as the kernel counts them for the process), and resident memory.
+and bytes written (both as the kernel counts them for the process), and resident memory. Flushes
+and bytes of the device are those of the whole machine, so it must be idle otherwise.
 """
 
+import os
 import shutil
 import tempfile
 import threading
@@ -34,6 +36,8 @@ class Cost:
     wake_ups: Mapping[Path, int]
     """By thread, as some of them end."""
     written_bytes: int
+    device_bytes: int
+    device_flushes: int
 
     @staticmethod
     def of(members: Sequence[Server]) -> "Cost":
@@ -43,7 +47,18 @@ class Cost:
             sum(member.cpu_s() for member in members),
             {each: field(each / "status", "voluntary_ctxt_switches") for each in threads},
             sum(field(folder / "io", "write_bytes") for folder in folders),
+            *device_counts(members[0].place.directory),
         )
+
+
+def device_counts(path: Path) -> tuple[int, int]:
+    """Return bytes written to the disk of a path, and flushes of its cache; zeros without one."""
+    number = path.stat().st_dev
+    device = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve()
+    if (device / "partition").exists():
+        device = device.parent  # Linux counts flushes for whole disks only.
+    counts = (device / "stat").read_text().split() if device.exists() else []
+    return (int(counts[6]) * 512, int(counts[15])) if len(counts) > 15 else (0, 0)
 
 
 def field(file: Path, name: str) -> int:
@@ -57,8 +72,10 @@ def field(file: Path, name: str) -> int:
 
 def row(name: str, members: Sequence[Server], seconds: float) -> str:
     """Measure for `seconds`, and return a row of the table."""
+    os.sync()
     before = Cost.of(members)
     time.sleep(seconds)
+    os.sync()  # What waits in the page cache counts too.
     after = Cost.of(members)
     woken = sum(max(0, n - before.wake_ups.get(each, 0)) for each, n in after.wake_ups.items())
     resident = sum(member.memory().resident for member in members)
@@ -66,6 +83,8 @@ def row(name: str, members: Sequence[Server], seconds: float) -> str:
         f"{name:24}{(after.cpu_s - before.cpu_s) * 60 / seconds:12.2f}"
         f"{woken / seconds:14.0f}"
         f"{(after.written_bytes - before.written_bytes) * 60 / seconds / 1e6:14.1f}"
+        f"{(after.device_bytes - before.device_bytes) * 60 / seconds / 1e6:14.1f}"
+        f"{(after.device_flushes - before.device_flushes) / seconds:14.1f}"
         f"{resident / 2**20:14.0f}"
     )
 
@@ -127,7 +146,8 @@ def measure(members: Sequence[Server], seconds: float, writes: float, watches: i
 def main(peer: str | None, members: int, seconds: float, writes: float, watches: int) -> None:
     """Measure what quiet clusters of etcd and Trine cost."""
     home = Path(tempfile.mkdtemp(prefix="trine-bench-"))
-    click.echo(f"{'':24}{'CPU s/min':>12}{'wake-ups/s':>14}{'MB/min':>14}{'MiB resident':>14}")
+    heads = ("wake-ups/s", "MB/min", "device MB/min", "flushes/s", "MiB resident")
+    click.echo(f"{'CPU s/min':>36}" + "".join(f"{each:>14}" for each in heads))
     try:
         for kind in ([etcd(peer)] if peer else []) + [trine()]:
             cluster = cluster_of(kind, members, home)

@@ -1,5 +1,7 @@
 // What one lane asks next and what it must be told. A lane is one outstanding request, for ever.
 #pragma once
+#include <random>
+
 #include "client.hh"
 #include "message.hh"
 
@@ -10,7 +12,8 @@ inline uint64_t mixed(uint64_t n) {  // a bijection: unique in, unique and scatt
 }
 
 inline uint64_t scattered(uint64_t below) {
-  static uint64_t state = 0x9e3779b97f4a7c15u;
+  // With one seed for all runs, a cell would give each key the value that the last cell gave it.
+  static uint64_t state = mixed(std::random_device()());
   return mixed(state += 0x9e3779b97f4a7c15u) % below;
 }
 
