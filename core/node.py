@@ -10,10 +10,12 @@ when it is applied, and it is applied when the log has it durably.
 """
 
 from collections.abc import Callable, Sequence
+from operator import itemgetter
 
 from core.apply.agreement import MARK_EVERY, Agreement, Mark
 from core.apply.auth import AuthChanged, TokenIssued
 from core.apply.machine import Applied, LeaseGone, LeaseGranted, apply, grows, plain
+from core.apply.packs import COMMANDS_MIN, apply_usual
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.permissions import refusal, watch_refusal
 from core.auth.tokens import Tokens
@@ -73,6 +75,7 @@ from core.requests.timeouts import RequestTimeouts, TimedOut
 from core.watch.hub import WatchHub, WatchInput
 
 _NO_CLIENT = object()
+_size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
 HAND_OVER_AGAIN_MS = 1_000
 
 
@@ -125,6 +128,7 @@ class Node:
         return {
             QueryReceived: self.on_query,
             CommandReceived: self.on_command,
+            inputs.CommandsReceived: self.on_commands,
             inputs.Abandoned: self._long_reads.abandoned,
             Committed: self.on_committed,
             inputs.ReadReady: self.on_read_ready,
@@ -164,8 +168,11 @@ class Node:
 
         Without a leader the rounds wait here, until there is one or their reads time out.
         """
-        has_leader = not self._timeouts.wants_leader()
-        return [ReadIndex(number) for number in self._pending_reads.begin(has_leader=has_leader)]
+        reads = self._pending_reads
+        if not reads.has_new():
+            return ()
+        numbers = reads.begin(has_leader=not self._timeouts.wants_leader())
+        return [new(ReadIndex, (number,)) for number in numbers]
 
     def work(self) -> Sequence[Effect]:
         """Do one slice of background work; return its effects, none if there is no work."""
@@ -230,6 +237,24 @@ class Node:
             self._effects.append(Reply(token, failure))
             return
         self._waiting[self.propose(command)] = token
+
+    def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
+        """Whether these commands are far from every limit, and may come as `CommandsReceived`."""
+        largest = max(map(_size_bytes, commands))
+        room = self.config.quota_bytes - self.state.resident_bytes
+        return (
+            len(self._waiting) + len(commands) <= PROPOSALS_WAITING_MAX
+            and room > GROWTH_PER_BYTE_MAX * largest + GROWTH_PER_BYTE_MAX
+            and largest <= self.config.request_bytes_max
+        )
+
+    def on_commands(self, given: inputs.CommandsReceived) -> None:
+        effects, waiting, sequence = self._effects, self._waiting, self._sequence
+        for each in given.commands:
+            sequence += 1
+            effects.append(new(Propose, (sequence, b"", each.command)))
+            waiting[sequence] = each.token
+        self._sequence = sequence
 
     def _admit(self, command: Command, size_bytes: int) -> Failure | None:
         if len(self._waiting) >= PROPOSALS_WAITING_MAX and type(command) is not AlarmSet:
@@ -328,22 +353,17 @@ class Node:
         state = self.state
         assert index > state.applied_index, "INV-APPLY-ONCE"
         changes: list[Version] = []
-        effects, counts = self._effects, self.counts
-        own, waiting = self.config.origin, self._waiting
-        for proposed in commands:
-            command = proposed.command
-            applied = apply(state, command, index, term, counts)
-            effects.append(applied)
-            changes += applied.changes
-            if applied.facts:
-                self.note_facts(applied)
-            if type(command) is not Txn and type(command) is not Put:
-                self._resolve(proposed, applied.answer)
-            elif proposed.id.origin == own:
-                # Only a client can wait for these (hot path).
-                token = waiting.pop(proposed.id.sequence, None)
-                if token is not None:
-                    effects.append(new(Reply, (token, applied.answer)))
+        if len(commands) < COMMANDS_MIN:
+            for proposed in commands:
+                changes += self._apply(proposed, index, term)
+        else:
+            for at, results in apply_usual(state, commands):
+                end = at + len(results)
+                if results:
+                    changes += self._answer_puts(commands[at:end], results)
+                if end < len(commands):
+                    changes += self._apply(commands[end], index, term)
+            state.deltas.applied(changes)
         state.applied_index = index
         state.applied_term = term
         if not index % MARK_EVERY:
@@ -358,7 +378,36 @@ class Node:
                 self._raise_nospace()
         for reads in self._pending_reads.applied(index):
             self._answer_all(reads)
-        effects += self._forwarded_requests.applied(index)
+        self._effects += self._forwarded_requests.applied(index)
+
+    def _apply(self, proposed: Proposed, index: int, term: int) -> Sequence[Version]:
+        """Apply one command and answer it; return its changes."""
+        command = proposed.command
+        applied = apply(self.state, command, index, term, self.counts)
+        self._effects.append(applied)
+        if applied.facts:
+            self.note_facts(applied)
+        if type(command) is not Txn and type(command) is not Put:
+            self._resolve(proposed, applied.answer)
+        elif proposed.id.origin == self.config.origin:
+            # Only a client can wait for these (hot path).
+            token = self._waiting.pop(proposed.id.sequence, None)
+            if token is not None:
+                self._effects.append(new(Reply, (token, applied.answer)))
+        return applied.changes
+
+    def _answer_puts(self, puts: Sequence[Proposed], results: list[Applied]) -> list[Version]:
+        """Answer puts that were applied together; return their changes."""
+        effects, waiting, own = self._effects, self._waiting, self.config.origin
+        if not waiting:
+            effects += results
+        else:
+            for proposed, applied in zip(puts, results, strict=True):
+                effects.append(applied)
+                name = proposed.id
+                if name.origin == own and (token := waiting.pop(name.sequence, None)) is not None:
+                    effects.append(new(Reply, (token, applied.answer)))
+        return [applied.changes[0] for applied in results]
 
     def _resolve(self, proposed: Proposed, answer: Answer) -> None:
         (origin, sequence), command = proposed
@@ -590,6 +639,7 @@ class Node:
         for lease in due:
             command = LeaseExpire(lease.id, self.leading_term, lease.generation)
             self._expiries[self.propose(command)] = command
+        self.state.deltas.tick()
         self.hub.tick(self.state, given.now_ms)
         self._effects += self.membership.keep(self._standing())
         if self.leading_term and not self.has_room:

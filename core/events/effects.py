@@ -15,6 +15,7 @@ class Propose(NamedTuple):
 
     sequence: int
     payload: bytes
+    """Empty after `CommandsReceived`: the command is then encoded straight into the pack."""
     command: Command
 
 

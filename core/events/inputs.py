@@ -27,6 +27,12 @@ class CommandReceived(NamedTuple):
     size_bytes: int
 
 
+class CommandsReceived(NamedTuple):
+    """Commands for which `Node.admits_all` holds. The effects are one `Propose` for each."""
+
+    commands: Sequence[CommandReceived]
+
+
 class Abandoned(NamedTuple):
     """The client of this request is gone: no answer is needed."""
 
@@ -206,6 +212,7 @@ class RoomChanged(NamedTuple):
 Input = (
     QueryReceived
     | CommandReceived
+    | CommandsReceived
     | Abandoned
     | Committed
     | ReadReady

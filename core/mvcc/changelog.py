@@ -71,8 +71,8 @@ class ChangeLog:
         chunk.buried_total += buried
         self.last = revision
 
-    def extend(self, changes: Sequence[Version]) -> None:
-        """Add revisions with one change each that free nothing: first versions of their keys."""
+    def extend(self, changes: Sequence[Version], superseded: list[int] | None = None) -> None:
+        """Add revisions with one put each. `superseded`: as for `append`; None if all are 0."""
         done = 0
         while done < len(changes):
             revision = self.last + 1
@@ -83,7 +83,12 @@ class ChangeLog:
             part = changes[done : done + CHANGE_CHUNK_REVISIONS - offset]
             nothing = bytes(8 * len(part))
             chunk.entries += part
-            chunk.superseded.frombytes(nothing)
+            if superseded is None:
+                chunk.superseded.frombytes(nothing)
+            else:
+                sizes = superseded[done : done + len(part)]
+                chunk.superseded.fromlist(sizes)
+                chunk.superseded_total += sum(sizes)
             chunk.buried.frombytes(nothing)
             done += len(part)
             self.last += len(part)

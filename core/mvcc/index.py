@@ -14,9 +14,11 @@ from collections.abc import Iterator
 from itertools import islice
 from operator import attrgetter
 
+from core.model.prefetch import prefetch
 from core.model.records import Version
 from core.mvcc.ordered import OrderedKeys, add_all, ordered, remove_all
 
+_key = attrgetter("key")
 _mod = attrgetter("mod")
 _number = attrgetter("number")
 
@@ -57,6 +59,17 @@ class KeyIndex:
         self._keys.add(key)
         if key in self.history:
             self._dead.discard(key)
+
+    def order(self, created: list[bytes]) -> None:
+        """Finish `create` for keys that the caller has entered into `live`."""
+        add_all(self._keys, sorted(created))
+        for key in filter(self.history.__contains__, created):
+            self._dead.discard(key)
+
+    def prefetch(self, keys: list[bytes]) -> None:
+        """Load into the processor's cache what puts of these keys will read."""
+        prefetch(list(map(self.live.get, keys)), 1)
+        prefetch(list(map(self.history.get, keys)), 1)
 
     def replace(self, version: Version, previous: Version) -> None:
         """Make `version` the live one; `previous` becomes history."""
@@ -187,17 +200,24 @@ class KeyIndex:
         """
         history = self.history
         dead: list[int] = []
+        prefetch(changes, 1)
+        prefetch(list(map(history.get, map(_key, changes))), 3)
         # Newest first: a key with a long history then has it shortened once, not for each change.
         for change in reversed(changes):
             older = history.get(change.key)
             if older is None:
                 continue
             number = change.number
-            if older[-1].number < number:
-                dead += map(_number, history.pop(change.key))
-                continue
-            if older[0].number < number:
-                dead += map(_number, self.forget_before(change))
+            if (oldest := older[0].number) < number:
+                if len(older) == 1:
+                    del history[change.key]
+                    dead.append(oldest)
+                    continue
+                if older[1].number >= number:
+                    del older[0]
+                    dead.append(oldest)
+                else:
+                    dead += map(_number, self.forget_before(change))
             is_invisible = not change.version and change.mod < compact_revision
             if is_invisible and self.forget_tombstone(change):
                 dead.append(number)

@@ -13,6 +13,8 @@ from collections.abc import Iterator, Mapping
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
+from core.model.limits import VERSION_COST_BYTES
+from core.model.prefetch import prefetch
 from core.model.records import Version, row_hash_of
 from core.model.tuples import new
 from core.mvcc.changelog import ChangeLog
@@ -37,12 +39,19 @@ class Rule(NamedTuple):
     percent_max: int = 25
     """The size of a delta at most, as a share of its version."""
     skipped_slices: int = 15
-    """Left out after a slice in which no delta was small enough, as with encrypted values."""
+    """Left out after a slice that saved little, as with encrypted values:"""
+    saved_percent_min: int = 10
+    """less than this share of its bytes became deltas."""
+    burst_changes: int = 32
+    """A pack with so many changes shows that clients wait for the processor. Then deltas stay"""
+    burst_bytes: int = 64 << 20
+    """about so many bytes behind, until a tick finds that no such pack has come since the last."""
 
 
 RULE = Rule()
 
 _number = attrgetter("number")
+_value_size = attrgetter("value_size")
 _fields = attrgetter(*Version._fields)
 _delta_and_base = itemgetter(9, 8)
 
@@ -91,13 +100,34 @@ def framed_size(version: Version) -> int:
 class DeltaCursor:
     """Follows one state's change log, and turns what each change replaced into a delta."""
 
-    __slots__ = ("_number", "_revision", "due_at")
+    __slots__ = ("_is_busy", "_number", "_postponed", "_revision", "due_at")
 
     def __init__(self) -> None:
         self._revision = self._number = 0
         """Of the last change that is done."""
         self.due_at = RULE.recent_changes + RULE.waiting_changes
         """The number of the newest change from which on `step` has work."""
+        self._postponed = 0
+        """How many more changes wait, during a burst."""
+        self._is_busy = False
+
+    def applied(self, changes: list[Version]) -> None:
+        """Note the changes of a pack: a large one postpones the work."""
+        if len(changes) >= RULE.burst_changes:
+            self._is_busy = True
+            sample = changes[: RULE.burst_changes]
+            size = sum(map(_value_size, sample)) // len(sample) + VERSION_COST_BYTES
+            self._postpone(RULE.burst_bytes // size)
+
+    def tick(self) -> None:
+        """Resume postponed work if the burst is over."""
+        if self._postponed and not self._is_busy:
+            self._postpone(0)
+        self._is_busy = False
+
+    def _postpone(self, count: int) -> None:
+        self.due_at += count - self._postponed
+        self._postponed = count
 
     def step(self, log: ChangeLog, history: Mapping[bytes, list[Version]], newest: int) -> None:
         """Do one slice. `newest`: the number of the newest change."""
@@ -109,7 +139,7 @@ class DeltaCursor:
             self._take(changes, log, history)
         else:
             self._number = max(self._number, last)
-        self.due_at = self._number + rule.recent_changes + rule.waiting_changes
+        self.due_at = self._number + rule.recent_changes + rule.waiting_changes + self._postponed
 
     def _take(
         self, changes: list[Version], log: ChangeLog, history: Mapping[bytes, list[Version]]
@@ -117,6 +147,8 @@ class DeltaCursor:
         rule = RULE
         size = made = 0
         change = changes[0]
+        prefetch(changes, 1)
+        prefetch([history.get(each.key) for each in changes if each.version != 1], 3)
         for change in changes:
             if change.version == 1 or (older := history.get(change.key)) is None:
                 continue
@@ -128,12 +160,12 @@ class DeltaCursor:
             if (smaller := _as_delta(older, place, change)) is not None:
                 older[place] = smaller
                 log.exchange(smaller)
-                made += 1
+                made += whole.value_size
             size += whole.value_size
             if size >= rule.slice_bytes:
                 break
         self._revision, self._number = change.mod, change.number
-        if not made and change.version > 1:
+        if 100 * made <= rule.saved_percent_min * size and change.version > 1:
             self._number += rule.skipped_slices * (change.number - changes[0].number)
 
 

@@ -5,6 +5,7 @@ changes of a command share the main revision; hash, account and lease attachment
 each change.
 """
 
+from collections.abc import Iterator
 from itertools import count
 from operator import attrgetter
 
@@ -16,6 +17,12 @@ from core.mvcc.tombstones import tombstones
 
 BULK_KEYS_MIN = 64
 """Fewer keys are deleted one by one: after more, the sorted keys count their positions anew."""
+
+UsualPut = tuple[bytes, bytes, int, int | None]
+"""Key, value, lease, and the mod revision that the key must have (0: no key; None: any).
+
+A plain tuple: Python unpacks it at a fifth of the cost of a named one.
+"""
 
 _number, _framed, _row_hash, _lease = map(attrgetter, ("number", "framed", "row_hash", "lease"))
 
@@ -122,6 +129,63 @@ def put_one(state: State, key: bytes, value: bytes, lease: int) -> tuple[Version
     state.revision = main
     state.logged_count = state.change_count
     return version, previous
+
+
+def put_each(state: State, puts: Iterator[UsualPut | None]) -> list[Version]:
+    """Do `put_one` for each put, at half the cost; return the new versions.
+
+    Stops after taking the first item that is None, has an unknown lease, or whose condition fails.
+    """
+    index, leases = state.index, state.leases
+    live, history = index.live, index.history
+    main, number = state.revision, state.change_count
+    versions: list[Version] = []
+    superseded: list[int] = []
+    created: list[bytes] = []
+    live_hash, chain_hash = state.live_hash, state.chain_hash
+    for put in puts:
+        if put is None:
+            break
+        key, value, lease, expected = put
+        previous = live.get(key)
+        if expected is not None and expected != (0 if previous is None else previous.mod):
+            break
+        if lease and lease not in leases:
+            break
+        main += 1
+        number += 1
+        if previous is None:
+            version = put_version(key, value, main, main, 1, lease, number)
+            created.append(key)
+            superseded.append(0)
+            old_lease = 0
+        else:
+            key, _, create, put_count, old_lease, _, framed, _, old_hash = previous
+            version = put_version(key, value, main, create, put_count + 1, lease, number)
+            if (older := history.get(key)) is None:
+                history[key] = [previous]
+            else:
+                older.append(previous)
+            superseded.append(len(framed) + VERSION_COST_BYTES)
+            live_hash -= old_hash
+        if lease != old_lease:
+            _move_lease(state, key, old_lease, lease)
+        live[key] = version
+        versions.append(version)
+    if not versions:
+        return versions
+    for row_hash in map(_row_hash, versions):
+        live_hash += row_hash
+        chain_hash = (chain_hash * CHAIN_FACTOR + row_hash) & HASH_MASK
+    state.live_hash, state.chain_hash = live_hash & HASH_MASK, chain_hash
+    state.resident_bytes += sum(map(len, map(_framed, versions))) + sum(map(len, created))
+    state.resident_bytes += len(versions) * VERSION_COST_BYTES + len(created) * KEY_COST_BYTES
+    if created:
+        index.order(created)
+    state.changes.extend(versions, superseded)
+    state.revision = main
+    state.logged_count = state.change_count = number
+    return versions
 
 
 def place_version(

@@ -39,6 +39,10 @@ class PendingReads:
         """Add a read to the next round."""
         self._gathered.append(asked)
 
+    def has_new(self) -> bool:
+        """Whether `begin` has a round to begin or to send."""
+        return bool(self._gathered or self._unsent)
+
     def begin(self, *, has_leader: bool) -> Sequence[int]:
         """Begin a round with the gathered reads; return the numbers of the rounds to send now."""
         if self._gathered:

@@ -80,11 +80,13 @@ class LoginQueue:
 
     def tick(self, now_ms: int) -> None:
         """Check the attempts whose delay is over."""
-        for source, series in list(self._delayed.items()):
+        for source, series in list(self._delayed.items()) if self._delayed else ():
             self._go_on(source, series, now_ms)
 
     def next_due_ms(self) -> int | None:
         """Return when `tick` has something to do; None: not before a check has ended."""
+        if not self._delayed:
+            return None
         due = [each.not_before_ms for each in self._delayed.values() if not each.under_way]
         return min(due, default=None)
 

@@ -302,7 +302,7 @@ class ClientPort:
             return now_ms
         due_ms = io.next_deadline_ms
         if self._peers is not None and (peers_ms := self._peers.due_ms) is not None:
-            due_ms = min(due_ms, peers_ms)
+            due_ms = peers_ms if peers_ms < due_ms else due_ms
         is_writing = self._maintenance.is_sending or self._http.is_writing
         if self._blocked or is_writing or services.is_holding:
             due_ms = min(due_ms, now_ms + BLOCKED_LOOK_MS)

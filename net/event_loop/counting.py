@@ -1,6 +1,7 @@
 """Counts what a turn did, for the metrics: applied commands, leases, reads, freed rows."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from operator import itemgetter
 
 from core.apply.machine import Fact, LeaseGone, LeaseGranted, plain
 from core.auth.commands import (
@@ -42,6 +43,8 @@ from core.model.operations import (
     Txn,
 )
 from net.observe.metrics import Metrics
+
+_command: Callable[[Proposed], object] = itemgetter(1)
 
 APPLY_NAMES: Mapping[type, str] = {
     Put: "Put",
@@ -98,9 +101,11 @@ def count_failed(metrics: Metrics, tokens: list[object]) -> None:
 
 def count_applied(metrics: Metrics, commands: Sequence[Proposed], took_us: int) -> None:
     """Record the mean duration of a pack's commands: timing each would cost more clock reads."""
-    if commands:
+    if len(commands) == 1:
+        metrics.observe_apply(APPLY_NAMES[type(plain(commands[0].command))], took_us, ok=True)
+    elif commands:
         each_us = took_us // len(commands)
-        kinds = [type(proposed.command) for proposed in commands]
+        kinds = list(map(type, map(_command, commands)))
         if AuthenticatedCommand in kinds:
             kinds = [type(plain(proposed.command)) for proposed in commands]
         for kind in dict.fromkeys(kinds):
@@ -113,7 +118,8 @@ def count_reads(metrics: Metrics, effects: Sequence[Effect], took_us: int) -> No
     if answers:
         each_us = took_us // len(answers)
         metrics.range_us.observe_each(each_us, answers.count(RangeAnswer))
-        metrics.range_failed_us.observe_each(each_us, answers.count(Failure))
+        if Failure in answers:
+            metrics.range_failed_us.observe_each(each_us, answers.count(Failure))
 
 
 class CompactionTimes:

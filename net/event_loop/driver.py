@@ -9,9 +9,12 @@ engine gives out a pack for applying only after `Persisted`.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import chain
+from itertools import chain, groupby
+from operator import attrgetter
+from typing import cast
 
 from core.apply.machine import Applied
+from core.apply.packs import COMMANDS_MIN
 from core.events import inputs as core_inputs
 from core.events.effects import (
     Effect,
@@ -25,7 +28,7 @@ from core.events.effects import (
     Reply,
     TransferLeadership,
 )
-from core.events.inputs import Committed, Input, ReadReady, Ticked
+from core.events.inputs import CommandReceived, Committed, Input, ReadReady, Ticked
 from core.model.codec import Proposed
 from core.model.ids import Index, MemberId, Term
 from core.model.members import configuration, fits
@@ -72,6 +75,10 @@ from net.raft.replicator import Replicator
 from net.store.store import Store
 
 DEFAULT_PACE = Pace()
+ANSWERS_FIRST_MIN = 16
+"""A turn with so many answers sends them, and starts its sync, before it does any housekeeping:
+clients and disk then work meanwhile. That gave 15 % more puts with 256 clients."""
+_payload = attrgetter("payload")
 
 
 class Driver:
@@ -110,6 +117,8 @@ class Driver:
         self._apply_queue = ApplyQueue(pace)
         self._checkpoints = Checkpoints(pace)
         self._preparing = False
+        self._has_put_off = False
+        """Whether the last turn left its housekeeping to this one."""
         self._timers = Timers(pace.idle_ms)
         self._store_due_ms: int | None = None
         self._has_stepped = self._had_work = True
@@ -139,11 +148,10 @@ class Driver:
         node_inputs: list[Input] = []
         shell = self._shell
         for given in inputs:
-            take = shell.get(type(given))
-            if take is None:
-                node_inputs.append(given)  # type: ignore[arg-type]  # all others are the core's
+            if type(given) in shell:
+                shell[type(given)](given)
             else:
-                take(given)
+                node_inputs.append(given)  # type: ignore[arg-type]  # all others are the core's
         if self._apply_queue.begin_turn():
             self._apply_some(now_ms)
         if now_ms >= self._timers.soon_at_ms:
@@ -153,8 +161,11 @@ class Driver:
         if self._untold:
             untold, self._untold = self._untold, []
             self._perform(chain.from_iterable(map(node.step, untold)), now_ms)
-        if node_inputs:
-            self._perform(chain.from_iterable(map(node.step, node_inputs)), now_ms)
+        if len(node_inputs) >= COMMANDS_MIN:
+            self._step_node(node_inputs, now_ms)
+        else:
+            for each in node_inputs:
+                self._perform(node.step(each), now_ms)
         if now_ms >= self._timers.tick_at_ms:
             self._tick(now_ms)
         self._pass_requests(now_ms)
@@ -162,16 +173,16 @@ class Driver:
             self._step_engine(now_ms)
         if self._pending_syncs.waiting and self._is_lone_write():
             self._finish_write(now_ms)
-        self._had_work = (self._has_stepped or self._had_work) and node.has_work()
-        if self._had_work:
-            began_us = self.clock_us()
-            effects = node.work()
-            self._compaction_times.worked(effects, began_us, self.clock_us())
-            self._perform(effects, now_ms)
-            self._had_work = node.has_work()
+        self._has_put_off = len(io.replies) >= ANSWERS_FIRST_MIN and self._may_put_off()
+        if self._has_put_off:
+            self._had_work = True
+        else:
+            self._had_work = (self._has_stepped or self._had_work) and node.has_work()
+            if self._had_work:
+                self._work(now_ms)
+            self._keep_house(now_ms)
         if node.failed:
             count_failed(self.metrics, node.failed)
-        self._keep_house(now_ms)
         if self._pending_syncs.waiting and not self._pending_syncs.is_syncing:
             self._pending_syncs.ask(io, is_awaited=self._awaits_disk())
         if self._outbox.asked:
@@ -207,25 +218,41 @@ class Driver:
         """Pause writes to the store while it is copied to its next generation."""
         self._hold_flushes = hold
 
+    def _step_node(self, inputs: list[Input], now_ms: int) -> None:
+        """Pass inputs to the core in order; consecutive commands together, if it admits all."""
+        node = self.node
+        effects: list[Effect] = []
+        for kind, group in groupby(inputs, type):
+            alike = list(group)
+            if kind is CommandReceived and len(alike) >= COMMANDS_MIN:
+                commands = cast("list[CommandReceived]", alike)
+                if node.admits_all(commands):
+                    alike = [core_inputs.CommandsReceived(commands)]
+            for given in alike:
+                effects += node.step(given)
+        self._perform(effects, now_ms)
+
     def _perform(self, effects: Iterable[Effect], now_ms: int) -> None:
         io = self._io
         self._has_stepped = True
+        changed: list[Applied] = []
         for effect in effects:
-            if type(effect) is Reply:
+            if type(effect) is Propose:
+                self.proposals.waiting.append(effect)
+            elif type(effect) is Reply:
                 io.replies.append(effect)
             elif type(effect) is Applied:
-                if effect.changes or effect.facts:
-                    self.buffer.add(effect, now_ms)
-                    if effect.facts:
-                        count_facts(self.metrics, effect.facts)
-            elif type(effect) is Propose:
-                self.proposals.waiting.append(effect)
+                if effect.changes:
+                    changed.append(effect)
+                if effect.facts:
+                    self.buffer.add(Applied(effect.answer, (), effect.facts), now_ms)
+                    count_facts(self.metrics, effect.facts)
             elif type(effect) is ProposeChange:
                 self.proposals.changes.append(effect)
             elif isinstance(effect, Notify):
                 io.notices.append(effect)
             elif isinstance(effect, ReadIndex):
-                self._raft_inputs.append(raft.ReadIndex(effect.round))
+                self._raft_inputs.append(new(raft.ReadIndex, effect))
             elif isinstance(effect, ForwardToLeader):
                 self._outbox.ask(io, effect)
             elif isinstance(effect, TransferLeadership):
@@ -237,6 +264,8 @@ class Driver:
                 self.metrics.compaction_keys_total += len(effect.numbers)
                 freed, done = effect.scrubbed_revision, effect.done
                 self.buffer.erase(effect.numbers, scrubbed=freed, done=done, now_ms=now_ms)
+        if changed:
+            self.buffer.add_changes(changed, now_ms)
 
     def _tick(self, now_ms: int) -> None:
         # Process pending keepalives before any lease expires.
@@ -264,7 +293,7 @@ class Driver:
         Without a leader they wait, until the request timeout.
         """
         packs = self.proposals
-        if late := packs.late(now_ms):
+        if packs.held and (late := packs.late(now_ms)):
             self._perform(self.node.step(core_inputs.Refused(late, disk_full=False)), now_ms)
         if packs.patience_ms and not self.engine.role.leader:
             packs.hold(now_ms)
@@ -274,7 +303,8 @@ class Driver:
             return
         self.metrics.batch_commands.observe(len(packs.waiting) + len(packs.changes))
         self._raft_inputs += packs.make()
-        self._raft_inputs += packs.make_changes()
+        if packs.changes:
+            self._raft_inputs += packs.make_changes()
 
     def _step_engine(self, now_ms: int) -> None:
         """Step the engine until it has no more output at this time."""
@@ -308,7 +338,7 @@ class Driver:
                 self._apply_some(now_ms)
             for token, index in out.read_ready:
                 began_us = self.clock_us()
-                effects = self.node.step(ReadReady(token, index))
+                effects = self.node.step(new(ReadReady, (token, index)))
                 count_reads(self.metrics, effects, self.clock_us() - began_us)
                 self._perform(effects, now_ms)
             if out.read_lost:
@@ -333,10 +363,8 @@ class Driver:
             frames.append(HardState(Term(term), MemberId(vote), Index(commit)).frame())
         if persist.truncate_from is not None:
             self.journal.truncate_from(Index(persist.truncate_from))
-        frames += [
-            Frame(PACK_FRAME, Term(entry.term), Index(entry.index), entry.payload)
-            for entry in persist.append
-        ]
+        for entry in persist.append:
+            frames.append(Frame(PACK_FRAME, Term(entry.term), Index(entry.index), entry.payload))
         if persist.drop_to is not None:
             self.journal.drop_to(Index(persist.drop_to))
         if not persist.sequence:
@@ -347,7 +375,7 @@ class Driver:
             self._raft_inputs.append(raft.PersistRefused(persist.sequence, durable))
             self._outbox.withdraw(persist.sequence)
             return False
-        size_bytes = sum(len(frame.payload) + 32 for frame in frames)
+        size_bytes = sum(map(len, map(_payload, frames))) + 32 * len(frames)
         self.metrics.wal_write_bytes += size_bytes
         self._pending_syncs.add(persist.sequence, size_bytes=size_bytes)
         return True
@@ -481,6 +509,8 @@ class Driver:
 
         `Synced` with that batch must follow.
         """
+        if not self._outbox.is_holding:
+            return []
         return self._outbox.released(self._pending_syncs.sequence_of(batch))
 
     def _apply_some(self, now_ms: int) -> None:
@@ -548,6 +578,19 @@ class Driver:
         faultpoint("install.after")
 
     # Housekeeping, in slices.
+
+    def _may_put_off(self) -> bool:
+        """Whether a sync follows, and housekeeping can wait for a turn without falling behind."""
+        if self._has_put_off or len(self._io.replies) >= self._pace.apply_commands:
+            return False
+        return bool(self._pending_syncs.waiting)
+
+    def _work(self, now_ms: int) -> None:
+        began_us = self.clock_us()
+        effects = self.node.work()
+        self._compaction_times.worked(effects, began_us, self.clock_us())
+        self._perform(effects, now_ms)
+        self._had_work = self.node.has_work()
 
     def _keep_house(self, now_ms: int) -> None:
         self._store_due_ms = None

@@ -47,9 +47,10 @@ class MetricUpdates:
             self._metrics.compaction_last_s = int(time())
         buffer = self._driver.buffer
         self._metrics.put_size_bytes = buffer.put_bytes
-        self._metrics.put_total += buffer.put_count
-        self._metrics.delete_total += buffer.delete_count
-        buffer.put_count = buffer.delete_count = 0
+        if buffer.put_count or buffer.delete_count:
+            self._metrics.put_total += buffer.put_count
+            self._metrics.delete_total += buffer.delete_count
+            buffer.put_count = buffer.delete_count = 0
         commits_us = self._driver.store.commits_us
         while commits_us:
             self._metrics.backend_commit_us.observe(commits_us.popleft())

@@ -142,7 +142,7 @@ class Proposals:
             pack, commands = make_pack(batch[:PACK_COMMANDS_MAX], self._origin)
             batch = batch[len(commands) :]
             self._remember(token, pack, commands)
-            yield raft.Propose(token, pack)
+            yield new(raft.Propose, (token, pack))
 
     def make_changes(self) -> Iterator[raft.ChangeMember]:
         """Yield a proposal per waiting membership change, with a header for the engine."""
@@ -157,7 +157,7 @@ class Proposals:
             self._since_ms.pop(sequence, None)
 
     def _remember(self, token: int, pack: bytes, commands: list[Proposed]) -> None:
-        self._own[id(pack)] = _Own(pack, commands, token)
+        self._own[id(pack)] = new(_Own, (pack, commands, token))
         self._tokens[token] = id(pack)
 
     def give_up(self, token: int) -> list[int]:
@@ -186,16 +186,17 @@ class Proposals:
 
 def make_pack(batch: list[Propose], origin: int, /) -> tuple[bytes, list[Proposed]]:
     """Return a pack of as many of the first commands as fit, at least one, and these commands."""
-    size = count = 0
+    size = 0
+    payloads: list[bytes] = []
     for effect in batch[:PACK_COMMANDS_MAX]:
-        size += len(effect.payload)
-        if size > PACK_BYTES_MAX and count:
+        payload = effect.payload or encode((origin, effect.sequence), effect.command)
+        size += len(payload)
+        if size > PACK_BYTES_MAX and payloads:
             break
-        count += 1
-    chosen = batch[:count]
-    return encode_pack([effect.payload for effect in chosen]), [
+        payloads.append(payload)
+    return encode_pack(payloads), [
         new(Proposed, (new(ProposalId, (origin, sequence)), command))
-        for sequence, _, command in chosen
+        for sequence, _, command in batch[: len(payloads)]
     ]
 
 

@@ -19,6 +19,7 @@ from core.apply.machine import AlarmsNow, Applied, CompactedTo, LeaseGone, Lease
 from core.mvcc.state import State
 from net.disk import DiskFull
 from net.event_loop.dead_rows import DeadRows
+from net.event_loop.rows import rows_of
 from net.faultpoint import faultpoint
 from net.store.batch import AuthRow, Batch, ChangeRow
 from net.store.errors import StoreHeld
@@ -88,29 +89,7 @@ class StoreBuffer:
 
     def add(self, applied: Applied, now_ms: int) -> None:
         """Gather the changes and facts of one applied command."""
-        if self._since_ms is None:
-            self._since_ms = now_ms
-        history, gather = self._state.index.history, self._changes.append
-        has_deleted = False
-        for sub, change in enumerate(applied.changes):
-            key, mod, create, version, lease, number, framed, size, _ = change
-            previous = 0
-            if older := history.get(key):
-                previous = older[-1 if version else -2].number
-                if previous >= number:
-                    # The index already holds later changes of the key.
-                    before = self._state.index.before(change)
-                    previous = 0 if before is None else before.number
-            if version:
-                value = framed[-size:] if size else b""
-                gather((number, mod, sub, key, create, version, previous, lease, 0, value))
-                self.put_count += 1
-                self.put_bytes += len(key) + size
-                self._value_bytes += size
-            else:
-                gather((number, mod, sub, key, 0, 0, previous, 0, 1, None))
-                has_deleted = True
-        self.delete_count += has_deleted
+        self.add_changes((applied,), now_ms)
         for fact in applied.facts:
             match fact:
                 case LeaseGranted(lease_id, ttl_s, generation):
@@ -126,6 +105,17 @@ class StoreBuffer:
                     self._auth.update((row[:2], row) for row in rows)
                 case CompactedTo() | TokenIssued():
                     pass  # Every batch has the compact revision; no token is stored.
+
+    def add_changes(self, results: Sequence[Applied], now_ms: int) -> None:
+        """Gather the changes of commands that were just applied, without their facts."""
+        if self._since_ms is None:
+            self._since_ms = now_ms
+        rows, puts, key_bytes, value_bytes, deletes = rows_of(results, self._state.index.history)
+        self._changes += rows
+        self._value_bytes += value_bytes
+        self.put_bytes += key_bytes + value_bytes
+        self.put_count += puts
+        self.delete_count += deletes
 
     def erase(self, numbers: list[int], *, scrubbed: int, done: bool, now_ms: int) -> None:
         """Gather rows that a compaction made invisible.

@@ -91,6 +91,16 @@ class Connection(Generic[M]):
     shortcut: Callable[[object, bytes, int, int, int], tuple[int, int]] | None = None
     """Is offered the frames first: `take_requests` in net/etcd/shortcuts.py."""
 
+    __slots__ = (
+        "__dict__", "__weakref__", "_block", "_budgets", "_clock", "_control", "_deadlines",
+        "_dirty", "_drain_due_ms", "_endings", "_handler", "_handshake_due_ms", "_inbound",
+        "_is_draining", "_is_open", "_is_over", "_keepalive", "_last_id", "_out", "_pages",
+        "_quick_bytes_max", "_requests", "_rest", "_served_max", "_settings", "_streams_max",
+        "bytes_in", "closing", "fail", "finish", "has_more", "messages_in", "now_ms", "open",
+        "owner", "reason", "respond", "respond_parts", "send", "send_parts", "streams",
+        "streams_opened",
+    )  # fmt: skip
+
     def __init__(
         self,
         methods: Mapping[bytes, tuple[Kind, M]],

@@ -43,6 +43,11 @@ WINDOW_LOW_BYTES = CONNECTION_WINDOW_BYTES // 2
 class Inbound(Generic[M]):
     """Message reassembly and receive windows of one connection."""
 
+    __slots__ = (
+        "_connection", "_endings", "_granted_bytes", "_handler", "_message_bytes_max", "_out",
+        "_partial_bytes", "_waiting", "unfinished", "window",
+    )  # fmt: skip
+
     def __init__(
         self,
         connection: Connection[M],

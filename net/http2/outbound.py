@@ -67,6 +67,12 @@ def _do_nothing(*_: object) -> None:
 class Outbound(Generic[M]):
     """Send windows, queues and frames of one connection, and its open streams."""
 
+    __slots__ = (
+        "_control", "_framed", "_initial_window", "_released", "_ring", "_wake", "_window",
+        "bytes_out", "control_bytes", "has_sent", "lingering", "messages_out", "pending_bytes",
+        "streams",
+    )  # fmt: skip
+
     def __init__(self, wake: Callable[[], None], released: Callable[[Stream[M]], None]) -> None:
         """`wake` is called when output appears; `released` when a stream that holds input ends."""
         self.streams: dict[int, Stream[M]] = {}
@@ -385,6 +391,8 @@ class Outbound(Generic[M]):
     def take(self, limit: int) -> bytes:
         """Return all control and finished frames, then queued data up to about `limit` bytes."""
         if not self._control and not self._ring:
+            if not self._framed:
+                return b""
             data = b"".join(self._framed)
         else:
             out: list[Piece] = [*self._control, *self._framed]

@@ -134,7 +134,7 @@ static Took deliver(const Delivery *to, PyObject *bytes, const Writer *writer) {
   OWNED framed = frames ? GET(to->out, _framed) : NULL;
   if (!framed || PyList_Append(framed, frames)) return FAILED;
   if (PyList_GET_SIZE(framed) == 1) {
-    OWNED none = PyObject_CallMethodNoArgs(to->out, attribute._wake);
+    OWNED none = PyObject_CallMethodNoArgs(to->out, attribute._wake.name);
     if (!none) return FAILED;
   }
   if (SET_NUMBER(to->out, _window, to->window - to->size) ||

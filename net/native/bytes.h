@@ -15,6 +15,14 @@ static inline bool are_equal(Span one, Span other) {
 
 // Returns the offset of the first occurrence of `part`; -1 if there is none.
 static inline int64_t offset_of(Span part, Span whole) {
+  // memmem first fills a table of 256 bytes, which costs more than a short search.
+  if (part.size >= 4 && whole.size <= 128) {
+    for (size_t at = 0; at + part.size <= whole.size; at++)
+      if (!memcmp(whole.start + at, part.start, 4) &&
+          !memcmp(whole.start + at, part.start, part.size))
+        return (int64_t)at;
+    return -1;
+  }
   const uint8_t *found = memmem(whole.start, whole.size, part.start, part.size);
   return found ? found - whole.start : -1;
 }
@@ -97,7 +105,10 @@ static inline void write_byte(Writer *writer, uint8_t byte) {
 
 // Writes a big-endian number of up to 8 bytes.
 static inline void write_fixed(Writer *writer, size_t size, uint64_t number) {
-  while (size--) write_byte(writer, (uint8_t)(number >> 8 * size));
+  uint8_t bytes[8];
+#pragma GCC unroll 8
+  for (size_t at = 0; at < size; at++) bytes[at] = (uint8_t)(number >> 8 * (size - 1 - at));
+  write_span(writer, (Span){bytes, size});
 }
 
 // Writes a tag of protobuf and a varint: a field's value, or its length.

@@ -71,20 +71,24 @@ static const struct {
 };
 enum { CODE_COUNT = sizeof CODES / sizeof *CODES, CODED_BYTES_MAX = 7 };
 
+// For each seven bits: one more than the place of the code that they begin with; 0 for none.
+static uint8_t code_places[128];
+
+__attribute__((constructor)) static void place_codes(void) {
+  for (unsigned next = 0; next < sizeof code_places; next++)
+    for (uint8_t at = 0; at < CODE_COUNT; at++)
+      if (next >> (7 - CODES[at].bits) == CODES[at].code) code_places[next] = at + 1;
+}
+
 static bool decode_huffman(Span coded, Writer *text) {
   if (coded.size > CODED_BYTES_MAX) return false;
   Reader reader = reader_of(coded);
   uint64_t rest = read_fixed(&reader, coded.size);
   size_t bits = 8 * coded.size;
-  for (size_t at = 0; at < CODE_COUNT;) {
-    if (CODES[at].bits > bits || rest >> (bits - CODES[at].bits) != CODES[at].code) {
-      at++;
-      continue;
-    }
+  for (int at; (at = code_places[rest << 7 >> bits & 127] - 1) >= 0 && CODES[at].bits <= bits;) {
     write_byte(text, CODES[at].symbol);
     bits -= CODES[at].bits;
     rest &= (1ULL << bits) - 1;
-    at = 0;
   }
   return bits < 8 && rest == (1ULL << bits) - 1;  // Only padding is left.
 }

@@ -66,8 +66,8 @@ static int import_number(const char *module_name, const char *name, int64_t *int
   if (!(py.name = imported(module, #name))) return -1;
 #define IMPORT_NUMBER(module, name) \
   if (import_number(module, #name, &py.name)) return -1;
-#define INTERN(name) \
-  if (!(attribute.name = PyUnicode_InternFromString(#name))) return -1;
+#define INTERN(word) \
+  if (!(attribute.word.name = PyUnicode_InternFromString(#word))) return -1;
 
 static int import_all(void) {
   TUPLES(IMPORT_TUPLE)

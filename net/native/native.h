@@ -23,10 +23,16 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(tombstones, 3)    \
   X(delta_of, 4)      \
   X(restored, 2)      \
+  X(usual_puts, 1)    \
+  X(applied_puts, 2)  \
+  X(rows_of, 2)       \
+  X(prefetch, 2)      \
   X(new, 2)
 
 // Named tuples: module, class, fields. The import fails if a class has other fields.
 #define TUPLES(X)                                                                               \
+  X("core.apply.machine", Applied, "answer changes facts")                                      \
+  X("net.event_loop.rows", Rows, "rows put_count key_bytes value_bytes delete_count")           \
   X("core.events.effects", Notify, "stream message")                                            \
   X("core.events.effects", Propose, "sequence payload command")                                 \
   X("core.events.effects", Reply, "token answer")                                               \
@@ -89,11 +95,20 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
 #define AS_FUNCTION(name, count) PyObject *native_##name(PyObject *const *args);
 #define AS_OBJECT(module, name, ...) PyObject *name;
 #define AS_NUMBER(module, name) int64_t name;
-#define AS_ATTRIBUTE(name) PyObject *name;
+#define AS_ATTRIBUTE(name) Attribute name;
 
 FUNCTIONS(AS_FUNCTION)
 
-// Both are filled by the import, and constant from then on.
+// An attribute's name, and where the classes that it was last used with keep it.
+typedef struct {
+  PyObject *name;
+  struct {
+    PyObject *class;    // Owned.
+    Py_ssize_t offset;  // Of its slot; 0 if it is no slot.
+  } seen[2];
+} Attribute;
+
+// Both are filled by the import.
 extern struct Imported {
   TUPLES(AS_OBJECT) OBJECTS(AS_OBJECT) NUMBERS(AS_NUMBER)
   PyObject *zero, *no_bytes, *no_items;
@@ -117,11 +132,15 @@ static inline void release(PyObject **owned) { Py_XDECREF(*owned); }
 #define IS_TUPLE(object, class, size) (IS(object, class) && PyTuple_GET_SIZE(object) == (size))
 
 // Attributes. An owner that is NULL stands for an earlier failure, which is passed on.
-#define GET(owner, name) ((owner) ? PyObject_GetAttr(owner, attribute.name) : NULL)
-#define SET(owner, name, value) PyObject_SetAttr(owner, attribute.name, value)
-#define GET_NUMBER(owner, name, into) get_number(owner, attribute.name, into)
-#define SET_NUMBER(owner, name, value) set_number(owner, attribute.name, value)
-#define ADD(owner, name, more) add_number(owner, attribute.name, more)
+#define GET(owner, name) get_attribute(owner, &attribute.name)
+#define SET(owner, name, value) set_attribute(owner, &attribute.name, value)
+#define GET_NUMBER(owner, name, into) get_number(owner, &attribute.name, into)
+#define SET_NUMBER(owner, name, value) set_number(owner, &attribute.name, value)
+#define ADD(owner, name, more) add_number(owner, &attribute.name, more)
+
+// attributes.c: `getattr` and `setattr`, at a fifth of their cost for names in `__slots__`.
+PyObject *get_attribute(PyObject *owner, Attribute *wanted);
+int set_attribute(PyObject *owner, Attribute *wanted, PyObject *value);
 
 static inline int to_number(PyObject *object, int64_t *into) {
   if (!object) return -1;
@@ -137,17 +156,17 @@ static inline bool is_number(PyObject *object, int64_t *into) {
   return !overflow;
 }
 
-static inline int get_number(PyObject *owner, PyObject *name, int64_t *into) {
-  OWNED found = owner ? PyObject_GetAttr(owner, name) : NULL;
+static inline int get_number(PyObject *owner, Attribute *name, int64_t *into) {
+  OWNED found = get_attribute(owner, name);
   return to_number(found, into);
 }
 
-static inline int set_number(PyObject *owner, PyObject *name, int64_t value) {
+static inline int set_number(PyObject *owner, Attribute *name, int64_t value) {
   OWNED number = owner ? PyLong_FromLongLong(value) : NULL;
-  return number ? PyObject_SetAttr(owner, name, number) : -1;
+  return number ? set_attribute(owner, name, number) : -1;
 }
 
-static inline int add_number(PyObject *owner, PyObject *name, int64_t more) {
+static inline int add_number(PyObject *owner, Attribute *name, int64_t more) {
   int64_t value;
   return get_number(owner, name, &value) ? -1 : set_number(owner, name, value + more);
 }

@@ -74,3 +74,50 @@ bool is_usual_write(PyObject *command, Write *into) {
          is_key_of(into, ITEM(compare, 2)) && ITEM(compare, 3) == py.no_bytes &&
          is_number(ITEM(compare, 4), &into->mod_revision);
 }
+
+static PyObject *usual_put_of(PyObject *proposed) {
+  if (!IS_TUPLE(proposed, Proposed, 2)) return wrong_type("a Proposed");
+  PyObject *command = ITEM(proposed, 1);
+  Write write;
+  if (!is_usual_write(command, &write)) Py_RETURN_NONE;
+  PyObject *put = write.is_conditional ? only_item(ITEM(command, 1)) : command;
+  PyObject *revision = write.is_conditional ? ITEM(only_item(ITEM(command, 0)), 4) : Py_None;
+  return untracked(PyTuple_Pack(4, ITEM(put, 0), ITEM(put, 1), ITEM(put, 2), revision));
+}
+
+// (commands) -> list[UsualPut | None]
+PyObject *native_usual_puts(PyObject *const *args) {
+  OWNED commands = PySequence_Tuple(args[0]);
+  OWNED puts = commands ? PyList_New(0) : NULL;
+  for (Py_ssize_t at = 0; puts && at < PyTuple_GET_SIZE(commands); at++) {
+    OWNED put = usual_put_of(ITEM(commands, at));
+    if (!put || PyList_Append(puts, put)) return NULL;
+  }
+  return Py_XNewRef(puts);
+}
+
+static PyObject *applied_put(PyObject *put, PyObject *version) {
+  if (!PyTuple_Check(put) || PyTuple_GET_SIZE(put) != 4 || !IS_TUPLE(version, Version, 9))
+    return wrong_type("a usual put and its Version");
+  OWNED changes = alone(version);
+  OWNED answer = untracked(TUPLE(PutAnswer, ITEM(version, 1), Py_None));
+  if (ITEM(put, 3) != Py_None) {
+    OWNED answers = alone(answer);
+    Py_XSETREF(answer, untracked(TUPLE(TxnAnswer, ITEM(version, 1), Py_True, answers)));
+  }
+  return untracked(TUPLE(Applied, answer, changes, py.no_items));
+}
+
+// (puts, versions) -> list[Applied]
+PyObject *native_applied_puts(PyObject *const *args) {
+  OWNED puts = PySequence_Tuple(args[0]);
+  OWNED versions = puts ? PySequence_Tuple(args[1]) : NULL;
+  OWNED results = versions ? PyList_New(0) : NULL;
+  if (results && PyTuple_GET_SIZE(puts) != PyTuple_GET_SIZE(versions))
+    return PyErr_Format(PyExc_ValueError, "expected a version for each put");
+  for (Py_ssize_t at = 0; results && at < PyTuple_GET_SIZE(puts); at++) {
+    OWNED applied = applied_put(ITEM(puts, at), ITEM(versions, at));
+    if (!applied || PyList_Append(results, applied)) return NULL;
+  }
+  return Py_XNewRef(results);
+}

@@ -113,34 +113,48 @@ static PyObject *proposed_of(PyObject *origin, PyObject *sequence, PyObject *com
   return untracked(TUPLE(Proposed, id, command));
 }
 
-static int payload_of(PyObject *effect, Span *into) {
-  if (effect && IS_TUPLE(effect, Propose, 3)) return to_span(ITEM(effect, 1), into);
-  if (effect) wrong_type("a Propose");
-  return -1;
+// Writes a Propose after its size: its payload, or without one its command.
+static int write_effect(Writer *writer, PyObject *effect, PyObject *origin) {
+  Span payload;
+  Proposal proposal;
+  if (to_span(IS_TUPLE(effect, Propose, 3) ? ITEM(effect, 1) : wrong_type("a Propose"), &payload))
+    return -1;
+  Writer size_field = *writer;
+  write_fixed(writer, 4, 0);
+  OWNED encoded = NULL;
+  if (!payload.size && is_usual_write(ITEM(effect, 2), &proposal.write)) {
+    if (to_unsigned(origin, &proposal.origin) || to_unsigned(ITEM(effect, 0), &proposal.sequence))
+      return -1;
+    write_proposal(writer, &proposal);
+  } else if (!payload.size) {
+    encoded = PyObject_CallFunction(py.encode, "(OO)O", origin, ITEM(effect, 0), ITEM(effect, 2));
+    if (to_span(encoded, &payload)) return -1;
+  }
+  write_span(writer, payload);
+  write_fixed(&size_field, 4, writer->size - size_field.size - 4);
+  return 0;
 }
 
 // (batch, origin) -> (pack, commands)
 PyObject *native_make_pack(PyObject *const *args) {
-  PyObject *batch = args[0], *origin = args[1];
-  if (!PyList_Check(batch)) return wrong_type("a list");
+  PyObject *origin = args[1];
+  OWNED batch = PyList_Check(args[0]) ? PyList_AsTuple(args[0]) : wrong_type("a list");
+  if (!batch) return NULL;
   Py_ssize_t count = 0;
   size_t size = 0;
-  Span payload;
-  for (; count < PyList_GET_SIZE(batch) && count < py.PACK_COMMANDS_MAX; count++) {
-    if (payload_of(PyList_GET_ITEM(batch, count), &payload)) return NULL;
-    if (count && size + payload.size > (size_t)py.PACK_BYTES_MAX) break;
-    size += payload.size;
+  Writer writer = counter();
+  for (; count < PyTuple_GET_SIZE(batch) && count < py.PACK_COMMANDS_MAX; count++) {
+    if (write_effect(&writer, ITEM(batch, count), origin)) return NULL;
+    if (count && writer.size - 4 * (size_t)(count + 1) > (size_t)py.PACK_BYTES_MAX) break;
+    size = writer.size;
   }
-  Writer writer;
-  OWNED bytes = begin_bytes(1 + 4 * (size_t)count + size, &writer);
+  OWNED bytes = begin_bytes(1 + size, &writer);
   OWNED commands = bytes ? PyList_New(0) : NULL;
   if (!commands) return NULL;
   write_byte(&writer, (uint8_t)py.PACK_VERSION);
   for (Py_ssize_t at = 0; at < count; at++) {
-    OWNED effect = Py_XNewRef(PyList_GetItem(batch, at));
-    if (payload_of(effect, &payload)) return NULL;
-    write_fixed(&writer, 4, payload.size);
-    write_span(&writer, payload);
+    PyObject *effect = ITEM(batch, at);
+    if (write_effect(&writer, effect, origin)) return NULL;
     OWNED proposed = proposed_of(origin, ITEM(effect, 0), ITEM(effect, 2));
     if (!proposed || PyList_Append(commands, proposed)) return NULL;
   }

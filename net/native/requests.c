@@ -19,7 +19,7 @@ static int count_requests(Intake *in) {
   if (!in->uncounted) return 0;
   OWNED count = PyLong_FromLongLong(in->uncounted);
   PyObject *args[] = {in->services, in->uncounted_head, count};
-  OWNED none = count ? PyObject_VectorcallMethod(attribute.count_taken, args, 3, NULL) : NULL;
+  OWNED none = count ? PyObject_VectorcallMethod(attribute.count_taken.name, args, 3, NULL) : NULL;
   in->uncounted = 0;
   return none ? 0 : -1;
 }

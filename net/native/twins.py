@@ -28,6 +28,10 @@ HOMES: Final = {
     "tombstones": "core.mvcc.tombstones",
     "delta_of": "core.mvcc.delta",
     "restored": "core.mvcc.delta",
+    "usual_puts": "core.apply.usual_puts",
+    "applied_puts": "core.apply.usual_puts",
+    "rows_of": "net.event_loop.rows",
+    "prefetch": "core.model.prefetch",
     "new": "core.model.tuples",
 }
 """The module that defines the twin of each native function, under the same name."""

@@ -51,6 +51,7 @@ OWED_MS = 500
 """How often a term that the full disk refused is written again."""
 _RAISING_TERM = (HigherTerm, AppendEntriesResponse, Heartbeat, HeartbeatResponse)
 _OF_ELECTIONS = (PreVote, RequestVote, PreVoteResponse, RequestVoteResponse, TimeoutNow)
+_NOTHING_ELSE = RaftOutput()[5:]
 _ALONE_INPUTS = frozenset((raft.Propose, raft.Persisted, raft.ReadIndex))
 
 
@@ -214,7 +215,8 @@ class RaftEngine:
         for token in reads:
             out.read_ready.append((token, replica.commit))
         replica.persist()
-        return RaftOutput(out.persist, out.messages, out.apply, out.read_ready, out.resolved)
+        made = (out.persist, out.messages, out.apply, out.read_ready, out.resolved)
+        return new(RaftOutput, made + _NOTHING_ELSE)
 
     # Inputs.
 

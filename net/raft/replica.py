@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from attrs import define, field, frozen
 
+from core.model.tuples import new
 from net.raft.decisions import RaftDecisions
 from net.raft.log import RaftLog
 from net.raft.membership import Membership
@@ -164,7 +165,7 @@ class Replica:
             self.out.persist.append(Persist(self._sequence, state))
             return
         truncate_from, entries = self.log.take(self._sequence)
-        self.out.persist.append(Persist(self._sequence, state, truncate_from, entries))
+        self.out.persist.append(new(Persist, (self._sequence, state, truncate_from, entries, None)))
 
     def persisted(self, sequence: int) -> None:
         """Note that every persist up to this sequence is durable."""

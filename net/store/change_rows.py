@@ -4,7 +4,8 @@ A statement for each row costs 1.8 us an insert and 1.0 us a delete; these cost 
 """
 
 from collections.abc import Sequence
-from itertools import chain
+from functools import reduce
+from operator import iadd
 
 from net.store.batch import ChangeRow
 from net.store.connection import Database
@@ -22,7 +23,7 @@ def insert(database: Database, rows: Sequence[ChangeRow]) -> None:
     grouped = len(rows) - len(rows) % _GROUP
     if grouped:
         groups = (rows[at : at + _GROUP] for at in range(0, grouped, _GROUP))
-        database.run_each(_INSERT_GROUP, (list(chain.from_iterable(each)) for each in groups))
+        database.run_each(_INSERT_GROUP, (reduce(iadd, each, []) for each in groups))
     if grouped < len(rows):
         database.run_each(_INSERT_ONE, rows[grouped:])
 

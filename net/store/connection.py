@@ -32,7 +32,8 @@ ENCRYPTED_VFS = "+encrypted-"
 """Part of the name of a VFS that encrypts, after the name of a simulated VFS below it."""
 PAGE_SIZE = 8192
 RESERVE_SIZE = 8
-CACHE_KIB = 16384
+CACHE_KIB = 2048
+"""Room for one batch. No request reads the store, so more would only hold old pages."""
 SHARED_BYTES = 32 << 10
 """The size of the -shm that SQLite maps first."""
 LOCK_MS_MAX = 10_000

@@ -59,10 +59,10 @@ TLS_LOG_MS: Final = 5_000
 """Interval of warnings about TLS clients on a port without TLS; each says how many more came."""
 TRIO_MS_MAX: Final = 5
 """How long a busy reactor may keep trio's other tasks waiting."""
-LINGER_IN_POLL_S: Final = 0.001
+LINGER_IN_POLL_S: Final = TRIO_MS_MAX / 1000
 """How long an idle reactor waits in its own poll before it waits through trio.
 
-With this, serial requests cost 24 us of CPU each, without it 27 us. A busy loop was no faster.
+It spans a sync and a follower's answer. A busy loop was no faster.
 """
 WAIT_S_MAX: Final = 3600.0
 _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"

@@ -190,3 +190,10 @@ class Audit:
         }
         name = " ".join((event, *(name for name, is_so in traits.items() if is_so)))
         self.states.setdefault(name, self._truth.world.now_us // 1000)
+
+
+def one_by_one(
+    given: inputs.CommandsReceived, effects: Sequence[Effect]
+) -> Iterable[tuple[inputs.CommandReceived, Sequence[Effect]]]:
+    """Return commands that were admitted together, each with its effect: they are judged alike."""
+    return zip(given.commands, zip(effects), strict=True)

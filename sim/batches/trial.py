@@ -30,6 +30,7 @@ from sim.plans.plan import Item, Plan
 from sim.planted import BUGS, planted
 from sim.runs.marks import marks_of
 from sim.runs.run import Run, run
+from sim.runs.small_limits import as_long_packs
 
 
 @frozen
@@ -83,7 +84,7 @@ def attempt(plan: Plan, *, tier: int = 1, trace: bool = False) -> Trial:
 
     What went wrong inside a member is the first verdict: what clients saw follows from it.
     """
-    with product_with(plan.options.bug):
+    with product_with(plan.options.bug, plan.seed):
         done = run(plan, tier=tier, trace=trace)
         fuzzed = {name: fuzz(name, plan.seed) for name in plan.options.fuzzers}
     found = (*diverged(done.divergences), *judged(done.history))
@@ -96,12 +97,14 @@ def attempt(plan: Plan, *, tier: int = 1, trace: bool = False) -> Trial:
 
 
 @contextmanager
-def product_with(bug: str) -> Generator[None]:
+def product_with(bug: str, seed: int = 0) -> Generator[None]:
     """Plant a bug in the `with` block; "" for none.
 
     Members use the native module, unless TRINE_WIRE is "python" or it could bypass the bug.
+    Without a bug, one seed of three treats all packs as long ones.
     """
-    with chosen(native=not bug and os.environ.get("TRINE_WIRE") != "python"), planted(bug):
+    wire = chosen(native=not bug and os.environ.get("TRINE_WIRE") != "python")
+    with wire, as_long_packs(not bug and seed % 3 == 2), planted(bug):
         yield
 
 

@@ -3,10 +3,10 @@
 # Planted bugs use internals of the product.
 # pyright: reportPrivateUsage=false
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 
 from core import node
-from core.apply import machine, txn
+from core.apply import machine, packs, txn
 from core.apply.machine import Applied
 from core.apply.txn import run as run_txn
 from core.events import inputs
@@ -32,6 +32,7 @@ from core.mvcc.state import State
 from sim.environment.swapping import swapped
 from sim.histories.ops import Compare as AskCompare, Delete, Put as AskPut, Range, Txn as AskTxn
 from sim.planted.bug import Catalogue, ask, fault, script
+from sim.runs.small_limits import as_long_packs
 
 WRITING = Catalogue()
 
@@ -60,7 +61,7 @@ def compare_at_propose() -> Generator[None]:
             command = command._replace(compares=() if held else (never,))
         offer(self, given._replace(command=command))
 
-    with swapped(node.Node, "on_command", hasty):
+    with swapped(node.Node, "on_command", hasty), swapped(node.Node, "admits_all", _never):
         yield
 
 
@@ -219,7 +220,7 @@ def answers_before_commit() -> Generator[None]:
             token = self._waiting.pop(self._sequence)
             self._effects.append(Reply(token, PutAnswer(self.state.revision + 1, None)))
 
-    with swapped(node.Node, "on_command", hasty):
+    with swapped(node.Node, "on_command", hasty), swapped(node.Node, "admits_all", _never):
         yield
 
 
@@ -259,4 +260,28 @@ def unknown_proposals_are_tried_again() -> Generator[None]:
             self._effects.append(Propose(sequence, payload, command))
 
     with swapped(node.Node, "propose", noting), swapped(node.Node, "on_lost", again):
+        yield
+
+
+def _never(*_: object) -> bool:
+    return False
+
+
+@WRITING.bug(
+    "linear",
+    budget=8,
+    workload="register",
+    directed=script(
+        ask(900, AskPut("k", "0")),
+        ask(1_200, AskTxn((AskCompare("k", "mod", "=", 0),), (AskPut("k", "a"),))),
+        members=1,
+    ),
+)
+def long_packs_create_over_a_key() -> Generator[None]:
+    """The loop over the puts of a long pack takes "the key must not exist" for no condition."""
+
+    def careless(state: State, puts: Iterator[writes.UsualPut | None]) -> list[Version]:
+        return writes.put_each(state, (put and (*put[:3], put[3] or None) for put in puts))
+
+    with as_long_packs(True), swapped(packs, "put_each", careless):
         yield

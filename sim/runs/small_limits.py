@@ -3,8 +3,10 @@
 from collections.abc import Generator
 from contextlib import contextmanager
 
+from core import node
+from core.apply.packs import COMMANDS_MIN
 from core.mvcc import superseded, writes
-from net.event_loop import store_buffer
+from net.event_loop import driver, store_buffer
 from sim.environment.swapping import swapped
 
 
@@ -12,7 +14,7 @@ from sim.environment.swapping import swapped
 def small_limits(seed: int) -> Generator[None]:
     """Keep old versions of any size as deltas; delete keys in bulk; store a batch in parts.
 
-    One seed of four keeps the product's limits.
+    One seed of four keeps the product's limits. One of eight puts housekeeping off for 2 answers.
     """
     if seed % 4 == 3:
         yield
@@ -30,5 +32,14 @@ def small_limits(seed: int) -> Generator[None]:
         swapped(superseded, "RULE", rule),
         swapped(writes, "BULK_KEYS_MIN", 2),
         swapped(store_buffer, "STAGED_ROWS", 2),
+        swapped(driver, "ANSWERS_FIRST_MIN", 2 if seed % 8 == 6 else driver.ANSWERS_FIRST_MIN),
     ):
+        yield
+
+
+@contextmanager
+def as_long_packs(is_so: bool) -> Generator[None]:
+    """Admit and apply even one command in the way of many: most simulated packs are short."""
+    least = 1 if is_so else COMMANDS_MIN
+    with swapped(node, "COMMANDS_MIN", least), swapped(driver, "COMMANDS_MIN", least):
         yield

@@ -17,6 +17,7 @@ from core.events.effects import Effect, Propose, Reply
 from core.events.inputs import (
     ChangeReceived,
     CommandReceived,
+    CommandsReceived,
     Committed,
     Input,
     QueryReceived,
@@ -57,7 +58,7 @@ from net.peers.greeter import Greeter
 from net.raft import replicator as raft
 from net.raft.local import LocalEngine
 from net.store.store import Store
-from sim.audit.members import OBSERVED
+from sim.audit.members import OBSERVED, one_by_one
 from sim.client_wire.words import raw, request
 from sim.consensus.engines import change_asked, engine_of, kind_of, node_config
 from sim.consensus.ledger import Ledger
@@ -252,8 +253,14 @@ class Member:
 
         def observed(given: Input) -> Sequence[Effect]:
             effects = step(given)
-            if type(given) not in OBSERVED:
-                return effects
+            if type(given) in OBSERVED:
+                report(given, effects)
+            elif type(given) is CommandsReceived:
+                for each in one_by_one(given, effects):
+                    report(*each)
+            return effects
+
+        def report(given: Input, effects: Sequence[Effect]) -> None:
             audit.stepped(self.number, node, given, effects)
             if type(given) is Committed:
                 self.surroundings.applied(self.number, given, effects, node.state)
@@ -263,7 +270,6 @@ class Member:
                         asking = cast(Asking, given.token)
                         proposal = ProposalId(origin, effect.sequence)
                         self.surroundings.offered(asking.number, asking.op, proposal)
-            return effects
 
         node.step = observed  # type: ignore[method-assign]  # it looks on, and changes nothing
 

@@ -13,13 +13,13 @@ from typing import cast
 from attrs import define, field
 
 from core.events.effects import Effect, Propose
-from core.events.inputs import CommandReceived, Committed, Input
+from core.events.inputs import CommandReceived, CommandsReceived, Committed, Input
 from core.model.codec import ProposalId
 from core.mvcc import invariants
 from core.mvcc.state import State
 from core.node import Node
 from net.etcd.calls import Call, Hidden
-from sim.audit.members import OBSERVED, Audit
+from sim.audit.members import OBSERVED, Audit, one_by_one
 from sim.environment.world import APPLY, World
 from sim.histories.history import Logged
 from sim.histories.logbook import parted, written
@@ -57,8 +57,16 @@ class CommonLog:
         step = Node.step
 
         def observed(node: Node, given: Input) -> Sequence[Effect]:
-            kind = type(given)
             effects = step(node, given)
+            if type(given) is CommandsReceived:
+                for each in one_by_one(given, effects):
+                    report(node, *each)
+            else:
+                report(node, given, effects)
+            return effects
+
+        def report(node: Node, given: Input, effects: Sequence[Effect]) -> None:
+            kind = type(given)
             if kind in OBSERVED and self.audit is not None:
                 self.audit.stepped(who(), node, given, effects)
             if kind is Committed:
@@ -69,7 +77,6 @@ class CommonLog:
                     if isinstance(effect, Propose) and effect.command is offered.command:
                         proposal = ProposalId(node.config.origin, effect.sequence)
                         self._offered(offered.token, proposal)
-            return effects
 
         # It only observes the call.
         Node.step = observed  # type: ignore[assignment, method-assign]

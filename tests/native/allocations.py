@@ -6,11 +6,13 @@ from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from core.apply.machine import Applied
 from core.events.effects import Notify, Propose, Reply
 from core.events.watch_types import Events
-from core.model.answers import PutAnswer
-from core.model.codec import encode, encode_pack
+from core.model.answers import Done, PutAnswer
+from core.model.codec import ProposalId, Proposed, encode, encode_pack
 from core.model.operations import Compare, Put, Range, Txn
+from core.mvcc.loading import versions_of
 from net.native import twins
 from net.pb import rpc_pb2 as pb
 from tests.support import http2_client as h2
@@ -52,6 +54,9 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
     (watch,) = world.services.watch_calls
     client.say(usual_frames(next(ids)))
     payload = encode((LARGE, LARGE), UPDATE)
+    batch = [Propose(LARGE, each, UPDATE) for each in (payload, b"")]
+    batch.append(Propose(LARGE, b"", Put(b"key", b"value", prev_kv=True)))
+    versions = versions_of(ROWS)
     notice = Notify(watch.watch_stream, Events(LARGE, 1, b"events", 1, False))
 
     def answers() -> tuple:
@@ -63,13 +68,17 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "send_answers": answers,
         "send_events": lambda: (iter([notice]), encoder, LARGE),
         "encode": lambda: ((LARGE, LARGE), UPDATE),
-        "make_pack": lambda: ([Propose(LARGE, payload, UPDATE)] * 2, LARGE),
+        "make_pack": lambda: (batch, LARGE),
         "decode_pack": lambda: (encode_pack([payload] * 2),),
         "put_version": lambda: (b"key", b"v" * 300, LARGE, LARGE, 1, LARGE, LARGE),
         "versions_of": lambda: (ROWS,),
         "tombstones": lambda: ([b"key", b"other"], LARGE, LARGE),
         "delta_of": lambda: (b"a value", b"the value", LARGE, 2),
         "restored": lambda: (b"\0a value", b"the value"),
+        "usual_puts": lambda: ([Proposed(ProposalId(1, 1), UPDATE)] * 2,),
+        "applied_puts": lambda: ([(b"key", b"value", 0, LARGE)], versions[:1]),
+        "rows_of": lambda: ([Applied(Done(1), tuple(versions))], {b"key": versions}),
+        "prefetch": lambda: ([versions, None, (versions,), []], 3),
         "new": lambda: (PutAnswer, (LARGE, None)),
     }
 

@@ -27,6 +27,7 @@ from net.pb import rpc_pb2 as pb
 from net.transport.listen import PeerInfo
 from tests.native.allocations import fail_each_allocation
 from tests.native.deltas import compare_deltas
+from tests.native.rows import compare_rows
 from tests.native.traffic import LEASE_ID, Traffic, damaged
 from tests.support import http2_client as h2
 from tests.support.grpc_world import LEASE, GrpcWorld
@@ -136,6 +137,7 @@ def main() -> int:
     assert sys.modules[twins.MODULE].__file__.startswith(asked.built)
     for count, seed in enumerate(range(asked.start, asked.start + asked.seeds), start=1):
         compare_deltas(Random(seed), 100)
+        compare_rows(Random(seed), 10)
         if found := difference(seed):
             print(found)
             return 1

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from tests.native.deltas import agreed, compare_deltas
+from tests.native.rows import compare_rows
 
 
 def test_deltas_are_made_and_restored_alike_also_damaged_ones() -> None:
@@ -36,3 +37,8 @@ def test_rows_and_deleted_keys_give_the_same_versions() -> None:
         assert len(agreed("versions_of", [row() for _ in range(count)])) == count
         keys = [text() for _ in range(count)]
         assert len(agreed("tombstones", keys, number(), number())) == count
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_applied_packs_give_the_same_rows(seed: int) -> None:
+    compare_rows(Random(seed), 60)

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, strategies as st
 
 from core.events.effects import Propose
-from core.model.codec import encode, encode_pack
+from core.model.codec import Proposed, encode, encode_pack
 from core.model.limits import PACK_BYTES_MAX, PACK_COMMANDS_MAX
 from core.model.operations import Compare, Noop, Put, Range, Txn
 from core.mvcc import writes
@@ -43,6 +43,11 @@ def test_commands_and_packs_have_the_same_bytes(proposed) -> None:
     for each in proposed:
         assert_equal("encode", *each)
     assert_equal("decode_pack", encode_pack([encode(*each) for each in proposed]))
+    assert_equal("usual_puts", [Proposed(*each) for each in proposed])
+    unencoded = [Propose(at, b"", command) for at, (_, command) in enumerate(proposed)]
+    assert_equal("make_pack", unencoded, 7)
+    encoded = encode_pack([encode((7, at), command) for at, _, command in unencoded])
+    assert twins.functions()["make_pack"].native(unencoded, 7)[0] == encoded
 
 
 @pytest.mark.parametrize(
@@ -104,6 +109,7 @@ def test_a_module_of_other_sources_is_not_loaded(tmp_path, monkeypatch) -> None:
 
 def test_a_failed_allocation_is_a_memory_error() -> None:
     failures = fail_each_allocation()
+    assert failures.pop("prefetch") == 0  # It allocates nothing.
     assert [name for name, count in failures.items() if not 0 < count < 100] == []
 
 

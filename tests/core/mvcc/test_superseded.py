@@ -5,6 +5,8 @@ from random import Random
 
 import pytest
 
+from core.events.inputs import Ticked
+from core.model.limits import VERSION_COST_BYTES
 from core.model.operations import Compact, DeleteRange, Put, Txn
 from core.mvcc import superseded
 from core.mvcc.compaction import is_scrubbed, scrub_step
@@ -14,6 +16,7 @@ from core.mvcc.loading import Facts, load
 from core.mvcc.state import State
 from core.mvcc.superseded import DeltaVersion, Rule
 from tests.support.edits import edited, similar_pair
+from tests.support.long_packs import commit, new_node
 from tests.support.random_states import do
 
 
@@ -127,3 +130,26 @@ def test_a_slice_passes_over_small_and_new_keys_up_to_its_limits(monkeypatch, li
     state.deltas.step(state.changes, state.index.history, state.change_count)
     kinds = [type(older[0]) for older in state.index.history.values()]
     assert kinds.count(superseded.DeltaVersion) == taken
+
+
+def test_a_few_similar_values_do_not_make_all_unrelated_ones_be_tried() -> None:
+    state, chance = State(), Random(0)
+    for n in range(12_000):
+        do(state, Put(b"%d" % (n % 50), chance.randbytes(500) if n % 50 else bytes(500)))
+        catch_up(state)
+    assert 0 < delta_count(state) < 12_000 // 50 // 8
+
+
+def test_a_burst_postpones_deltas_up_to_its_limit_and_until_it_is_over(monkeypatch) -> None:
+    rule = Rule(0, 1, slice_changes=1, burst_bytes=100 * (1000 + VERSION_COST_BYTES))
+    monkeypatch.setattr(superseded, "RULE", rule)
+    node, keys = new_node(), [b"%d" % n for n in range(160)]
+    commit(node, [Put(key, bytes(1000)) for key in keys])
+    commit(node, [Put(key, bytes(1000)) for key in keys])
+    counts = []
+    for now_ms in (500, 1000, 1500):
+        while node.has_work():
+            node.work()
+        counts.append(delta_count(node.state))
+        node.step(Ticked(now_ms))
+    assert counts == [60, 60, 160]

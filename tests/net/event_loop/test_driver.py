@@ -439,3 +439,17 @@ def test_an_idle_driver_asks_for_the_next_tick_only(world: DriverWorld) -> None:
     io = world.turn(after_ms=Pace().idle_ms)
     assert (io.sync, io.busy, io.jobs, io.replies, io.notices) == (0, False, [], [], [])
     assert io.next_deadline_ms == world.now_ms + Pace().idle_ms
+
+
+def test_many_answers_and_the_next_sync_go_before_the_store_but_never_twice(tmp_path: Path) -> None:
+    world = DriverWorld(tmp_path, pace=Pace(flush_rows=16)).lead()
+    puts = [put(n, b"value", b"k%d" % n) for n in range(16)]
+    world.turn(*puts)
+    seen = []
+    for _ in range(3):
+        io = world.synced(*puts)
+        seen.append((len(io.replies), bool(io.sync), io.busy, world.driver.store.meta.last_number))
+    assert seen == [(16, True, True, 0), (16, True, False, 32), (16, True, True, 32)]
+    world.turn()
+    assert world.driver.store.meta.last_number == 48
+    world.close()

@@ -1,0 +1,67 @@
+"""Commands that are admitted and applied together do what they do one by one."""
+
+from random import Random
+
+import pytest
+
+from core import node as node_module
+from core.auth.commands import AuthEnable, UserAdd, UserGrantRole
+from core.events.inputs import CommandReceived, CommandsReceived
+from core.model.errors import Failure
+from core.model.limits import GROWTH_PER_BYTE_MAX, PROPOSALS_WAITING_MAX
+from core.model.operations import Put
+from core.mvcc.invariants import check
+from net.native import twins
+from sim.environment.swapping import swapped
+from tests.support.long_packs import ORIGIN, REQUEST_BYTES_MAX, commit, new_node, random_pack
+
+
+def contents(state) -> tuple:
+    index = state.index
+    return (
+        (state.state_hash(), state.resident_bytes, state.change_count, state.logged_count),
+        (index.live, index.history, index.next_keys(b"", 100), state.leases),
+        list(state.changes.between(0, state.revision)),
+    )
+
+
+@pytest.mark.parametrize("native", [False, True])
+@pytest.mark.parametrize("seed", range(6))
+def test_effects_and_state_are_those_of_single_commands(seed, native) -> None:
+    chance, together, single = Random(seed), new_node(), new_node()
+    with twins.chosen(native=native):
+        while single.state.revision < 1100:  # Beyond one chunk of the change log.
+            commands = random_pack(chance, single.state)
+            given = [CommandReceived(at, each, 1) for at, each in enumerate(commands)]
+            proposed = [single.step(each)[0]._replace(payload=b"") for each in given]
+            assert together.step(CommandsReceived(given)) == proposed
+            pack = (commands, proposed[0].sequence, chance.choice((ORIGIN, ORIGIN, ORIGIN + 1)))
+            with swapped(node_module, "COMMANDS_MIN", 1000):
+                due = commit(single, *pack)
+            assert repr(commit(together, *pack)) == repr(due)
+            assert together.work() == single.work()
+            assert contents(together.state) == contents(single.state)
+            check(together.state)
+
+
+def test_puts_without_a_user_are_refused_from_the_command_on_that_enables_users() -> None:
+    puts = [Put(b"a"), Put(b"b")]
+    enabling = [UserAdd("root", b""), UserGrantRole("root", "root"), AuthEnable()]
+    results = commit(new_node(), puts + enabling + puts)
+    assert [type(each.answer) is Failure for each in results] == [False] * 5 + [True] * 2
+
+
+@pytest.mark.parametrize(
+    ("count", "size", "quota_bytes", "admitted"),
+    [
+        (PROPOSALS_WAITING_MAX - 1, REQUEST_BYTES_MAX, 1 << 30, True),
+        (PROPOSALS_WAITING_MAX, 1, 1 << 30, False),
+        (3, REQUEST_BYTES_MAX + 1, 1 << 30, False),
+        (3, 99, 100 * GROWTH_PER_BYTE_MAX + 1, True),
+        (3, 99, 100 * GROWTH_PER_BYTE_MAX, False),
+    ],
+)
+def test_commands_near_a_limit_are_not_admitted_together(count, size, quota_bytes, admitted):
+    node, small = new_node(quota_bytes), CommandReceived(0, Put(b"k"), 1)
+    node.step(small)
+    assert node.admits_all([small] * (count - 1) + [small._replace(size_bytes=size)]) is admitted
