@@ -62,9 +62,10 @@ class KeyIndex:
 
     def order(self, created: list[bytes]) -> None:
         """Finish `create` for keys that the caller has entered into `live`."""
-        add_all(self._keys, sorted(created))
-        for key in filter(self.history.__contains__, created):
-            self._dead.discard(key)
+        for key in sorted(created):
+            self._keys.add(key)
+            if key in self.history:
+                self._dead.discard(key)
 
     def prefetch(self, keys: list[bytes]) -> None:
         """Load into the processor's cache what puts of these keys will read."""

@@ -4,11 +4,9 @@ A statement for each row costs 1.8 us an insert and 1.0 us a delete; these cost 
 """
 
 from collections.abc import Sequence
-from functools import reduce
-from operator import iadd
 
 from net.store.batch import ChangeRow
-from net.store.connection import Database
+from net.store.connection import Database, SqlValue
 
 _GROUP = 32
 # With OR FAIL, SQLite keeps no journal of the statement. An error rolls the transaction back.
@@ -23,7 +21,7 @@ def insert(database: Database, rows: Sequence[ChangeRow]) -> None:
     grouped = len(rows) - len(rows) % _GROUP
     if grouped:
         groups = (rows[at : at + _GROUP] for at in range(0, grouped, _GROUP))
-        database.run_each(_INSERT_GROUP, (reduce(iadd, each, []) for each in groups))
+        database.run_each(_INSERT_GROUP, map(_flattened, groups))
     if grouped < len(rows):
         database.run_each(_INSERT_ONE, rows[grouped:])
 
@@ -36,3 +34,10 @@ def delete(database: Database, numbers: Sequence[int]) -> None:
             database.run(_DELETE_STRETCH, (group[0], group[-1]))
         else:
             database.run(_DELETE_GROUP, group + group[:1] * (_GROUP - len(group)))
+
+
+def _flattened(rows: Sequence[ChangeRow]) -> list[SqlValue]:
+    values: list[SqlValue] = []
+    for row in rows:
+        values += row
+    return values
