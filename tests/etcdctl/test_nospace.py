@@ -71,6 +71,7 @@ def test_the_alarm_outlives_a_restart(tools: Tools, tmp_path: Path, way: str) ->
         ctl = Ctl(tools.etcdctl, member.endpoint, tmp_path, tools.version, is_trine=True)
         for number in range(3):
             ctl.quietly("put", f"full/{number}", stdin=VALUE)
+        ctl.quietly("del", "no such key")  # A refusal does not wait for the sync of its alarm.
         alarm = ctl.quietly("alarm", "list")
         assert "NOSPACE" in alarm
         member.stop() if way == "stop" else member.kill()

@@ -65,7 +65,9 @@ def test_a_crash_at_any_point_of_a_defragmentation_loses_no_revision() -> None:
 
 
 def test_a_store_that_is_switched_too_early_would_be_seen() -> None:
-    assert broken(DEFRAGMENTED, plant=switches_early, survivals=("subset",))
+    # The number of an operation decides what survives it: each further put draws anew.
+    tries = ((put("/z"),) * count + DEFRAGMENTED for count in range(1, 6))
+    assert any(broken(deeds, plant=switches_early, survivals=("subset",)) for deeds in tries)
 
 
 def test_a_compaction_never_moves_the_revision_back() -> None:
