@@ -10,7 +10,6 @@ engine gives out a pack for applying only after `Persisted`.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import chain, groupby
-from operator import attrgetter
 from typing import cast
 
 from core.apply.machine import Applied
@@ -78,7 +77,8 @@ DEFAULT_PACE = Pace()
 ANSWERS_FIRST_MIN = 16
 """A turn with so many answers sends them, and starts its sync, before it does any housekeeping:
 clients and disk then work meanwhile. That gave 15 % more puts with 256 clients."""
-_payload = attrgetter("payload")
+_FRAME_BYTES = 32
+"""About what the journal adds to a payload."""
 
 
 class Driver:
@@ -237,10 +237,10 @@ class Driver:
         self._has_stepped = True
         changed: list[Applied] = []
         for effect in effects:
-            if type(effect) is Propose:
-                self.proposals.waiting.append(effect)
-            elif type(effect) is Reply:
+            if type(effect) is Reply:
                 io.replies.append(effect)
+            elif type(effect) is Propose:
+                self.proposals.waiting.append(effect)
             elif type(effect) is Applied:
                 if effect.changes:
                     changed.append(effect)
@@ -298,7 +298,8 @@ class Driver:
         if packs.patience_ms and not self.engine.role.leader:
             packs.hold(now_ms)
             return
-        packs.release(now_ms)
+        if packs.held:
+            packs.release(now_ms)
         if self._pending_syncs.is_syncing or not (packs.waiting or packs.changes):
             return
         self.metrics.batch_commands.observe(len(packs.waiting) + len(packs.changes))
@@ -358,13 +359,16 @@ class Driver:
         After a refused batch all later ones are refused.
         """
         frames: list[Frame] = []
+        size_bytes = 0
         if persist.hard_state is not None:
             term, vote, commit = persist.hard_state
             frames.append(HardState(Term(term), MemberId(vote), Index(commit)).frame())
+            size_bytes = len(frames[0].payload) + _FRAME_BYTES
         if persist.truncate_from is not None:
             self.journal.truncate_from(Index(persist.truncate_from))
         for entry in persist.append:
             frames.append(Frame(PACK_FRAME, Term(entry.term), Index(entry.index), entry.payload))
+            size_bytes += len(entry.payload) + _FRAME_BYTES
         if persist.drop_to is not None:
             self.journal.drop_to(Index(persist.drop_to))
         if not persist.sequence:
@@ -375,7 +379,6 @@ class Driver:
             self._raft_inputs.append(raft.PersistRefused(persist.sequence, durable))
             self._outbox.withdraw(persist.sequence)
             return False
-        size_bytes = sum(map(len, map(_payload, frames))) + 32 * len(frames)
         self.metrics.wal_write_bytes += size_bytes
         self._pending_syncs.add(persist.sequence, size_bytes=size_bytes)
         return True

@@ -47,7 +47,10 @@ class Outbox:
 
     def persisted(self, io: Io, sequence: int) -> None:
         """Writes up to `sequence` are durable: send the messages that waited for them."""
-        io.sends += self.released(sequence)
+        if self._gated:
+            io.sends += self.released(sequence)
+        elif sequence > self._persisted:
+            self._persisted = sequence
 
     def released(self, sequence: int) -> list[PeerMessage]:
         """Writes up to `sequence` are durable: return the messages that waited for them."""

@@ -57,7 +57,11 @@ class PendingSyncs:
 
     def sequence_of(self, batch: int) -> int:
         """Return the engine's newest sequence number up to a batch; 0 for none."""
-        return max((waiting[1] for waiting in self.waiting if waiting[0] <= batch), default=0)
+        newest = 0
+        for number, sequence, _ in self.waiting:
+            if number <= batch and sequence > newest:
+                newest = sequence
+        return newest
 
     def done(self, batch: int) -> list[tuple[int, Callable[[], None] | None]]:
         """Batches up to `batch` are durable: return (sequence, callback) of each."""

@@ -379,7 +379,7 @@ class Connection(Generic[M]):
         end = len(data)
         inbound, clock, shortcut = self._inbound, self._clock, self.shortcut
         work_max = SLOW_WORK_MAX if clock.now_ms < clock.slow_until_ms else FEED_WORK_MAX
-        work = work_max if inbound.resume() else 0
+        work = work_max if inbound.unfinished is not None and inbound.resume() else 0
         while work < work_max and end - at >= FRAME_HEADER_BYTES:
             if shortcut is not None and self._block is None:
                 at, work = shortcut(self, data, at, work, work_max)

@@ -23,6 +23,7 @@ from typing import Final
 import attrs
 
 from core.model.ids import Index, Term
+from core.model.tuples import new
 from net.disk import Disk, DiskFull, File
 from net.encryption.cipher import CIPHER
 from net.encryption.keys import Keyring
@@ -251,9 +252,12 @@ class Journal:
             if target == synced:
                 return synced
             try:
-                for number, file in tuple(self._files.items()):
-                    if synced.segment <= number <= target.segment:
-                        file.datasync()
+                if synced.segment == target.segment:
+                    self._files[target.segment].datasync()
+                else:
+                    for number, file in tuple(self._files.items()):
+                        if synced.segment <= number <= target.segment:
+                            file.datasync()
             except OSError as error:
                 self._failure = error
                 raise
@@ -455,8 +459,15 @@ class Journal:
             raise
 
     def _write(self, file: File, offset: int, data: bytes) -> None:
+        """Write a batch. Raises DiskFull only if the next start cannot find it."""
         try:
-            _write_whole(file, offset, data)
+            try:
+                file.write(offset, data)
+            except DiskFull:
+                # A copy-on-write file system can refuse the last bytes, which may be zeros over
+                # zeros.
+                if file.read(offset, len(data)) != data:
+                    raise
         except DiskFull:
             raise
         except OSError as error:
@@ -466,13 +477,14 @@ class Journal:
     def _enter(self, frames: Sequence[Frame], batch: Encoded, start: Position) -> None:
         """Add written frames to the index; the end moves last, as the syncing thread reads it."""
         log, latest = self._log, self._latest
-        for frame, (offset, seed) in zip(frames, batch.places, strict=True):
+        for at, frame in enumerate(frames):
+            offset, seed = batch.places[at]
             if frame.type == PACK:
                 log.add(frame.index, frame.term, offset, seed)
             else:
                 replay(Placed(frame, offset, seed), log, latest, self._directory)
         self._chain = batch.chain
-        self._end = Position(start.segment, start.offset + len(batch.data))
+        self._end = new(Position, (start.segment, start.offset + len(batch.data)))
 
     def _check_usable(self) -> None:
         if self._failure is not None:
@@ -483,13 +495,3 @@ class Journal:
             file.close()
         self._files.clear()
         self._spares.close()
-
-
-def _write_whole(file: File, offset: int, data: bytes) -> None:
-    """Write a batch. Raises DiskFull only if the next start cannot find it."""
-    try:
-        file.write(offset, data)
-    except DiskFull:
-        # A copy-on-write file system can refuse the last bytes, which may be zeros over zeros.
-        if file.read(offset, len(data)) != data:
-            raise

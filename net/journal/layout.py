@@ -35,6 +35,7 @@ from typing import Final, NamedTuple
 import attrs
 
 from core.model.ids import Index, MemberId, Term
+from core.model.tuples import new
 from net.encryption.keys import ENVELOPE_BYTES
 
 FORMAT_VERSION: Final = 1
@@ -201,23 +202,24 @@ class Encoded(NamedTuple):
 
 def encode_batch(frames: Sequence[Frame], at: Position, chain: int, synced: Position) -> Encoded:
     """Encode a batch for position `at`, after frames whose chain ends with `chain`."""
-    crc32, pack_frame, pads = zlib.crc32, _FRAME.pack, _PADS
-    sizes = [frame_bytes(len(frame.payload)) for frame in frames]
-    body = _HEAD.pack(chain, at.offset, *synced, sum(sizes), len(frames))
+    size = 0
+    for frame in frames:
+        size += frame_bytes(len(frame.payload))
+    body = _HEAD.pack(chain, at.offset, synced.segment, synced.offset, size, len(frames))
     generation = _GENERATION.pack(_HEAD_MAGIC, at.segment)
-    seed = crc32(body, crc32(generation))
-    out = [generation, seed.to_bytes(4, "little"), body]
+    seed = zlib.crc32(generation + body)
+    out = [generation, _CRC.pack(seed), body]
     places: list[tuple[int, int]] = []
     offset = at.offset + HEAD_BYTES
-    for frame, size in zip(frames, sizes, strict=True):
+    for frame in frames:
         payload = frame.payload
         length = len(payload)
-        fields = pack_frame(length, frame.type, frame.term, frame.index)
+        fields = _FRAME.pack(length, frame.type, frame.term, frame.index)
         places.append((offset, seed))
-        seed = crc32(payload, crc32(fields, seed))
-        out += (seed.to_bytes(4, "little"), fields, payload, pads[length & 7])
-        offset += size
-    return Encoded(b"".join(out), places, seed)
+        seed = zlib.crc32(payload, zlib.crc32(fields, seed))
+        out += (_CRC.pack(seed), fields, payload, pad := _PADS[length & 7])
+        offset += _FRAME_BYTES + length + len(pad)
+    return new(Encoded, (b"".join(out), places, seed))
 
 
 @attrs.frozen

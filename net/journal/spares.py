@@ -51,7 +51,9 @@ class Spares:
     @property
     def wants_step(self) -> bool:
         """Return whether there is a segment to prepare or to delete."""
-        return bool(self._dropped) or self._wants_filling
+        if self._dropped:
+            return True
+        return len(self._ready) < _READY and self._wants_filling
 
     @property
     def _wants_filling(self) -> bool:

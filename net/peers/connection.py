@@ -141,13 +141,15 @@ class PeerConnection:
 
     def take(self, limit: int) -> bytes:
         """Return up to `limit` bytes to send; small frames first, then chunks of snapshots."""
-        if len(self._urgent) == 1 and not self._rest and len(self._urgent[0]) == self.queued_bytes:
-            if self.queued_bytes <= limit:
-                self.queued_bytes = 0
-                self.traffic.sent_bytes += len(self._urgent[0])
-                return self._urgent.popleft()
-        elif not self.queued_bytes:
+        queued_bytes = self.queued_bytes
+        if not queued_bytes:
             return b""
+        if queued_bytes <= limit and not self._rest and not self._bulk:
+            data = b"".join(self._urgent)
+            self._urgent.clear()
+            self.queued_bytes = 0
+            self.traffic.sent_bytes += queued_bytes
+            return data
         pieces: list[bytes | memoryview] = []
         room = limit
         while room > 0:
@@ -220,14 +222,14 @@ class PeerConnection:
     def _take(self, channel: int, body: bytes) -> None:
         if not self.is_open:
             self._greeted(channel, body)
+        elif channel <= say.SNAPSHOT or channel == say.STATE:
+            self.host.heard(self, channel, body)
         elif channel == say.PING:
             self._put(framed(say.PONG, body))
         elif channel == say.PONG:
             self._ponged(body)
         elif channel == say.REFUSE:
             self._refused(body)
-        elif channel <= say.SNAPSHOT or channel == say.STATE:
-            self.host.heard(self, channel, body)
         else:
             raise FrameError(f"a frame of unknown channel {channel}")
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from attrs import define, field
 
 from core.model.codec import CodecError
+from core.model.tuples import new
 from net.event_loop.driver_io import (
     LEADER_ANSWER,
     LEADER_REQUEST,
@@ -118,16 +119,18 @@ class MemberPeers:
     def arrived(self, peer: int, channel: int, body: bytes) -> None:
         """Check a message and pass it on; a malformed one closes the link."""
         self.metrics.peer(peer).received_bytes_total += len(body)
+        if channel == RAFT:  # The engine checks its own.
+            self._inputs.append(new(PeerMessage, (peer, channel, body)))
+            return
         try:
             if channel == SNAPSHOT:
                 self.snapshots.arrived(peer, body)
                 return
             if channel == LEADER_REQUEST:
                 decode_request(body)
-            elif channel == LEADER_ANSWER:
-                decode_answer(body)
             else:
-                assert channel == RAFT, "INV-PEER-CHANNEL"
+                assert channel == LEADER_ANSWER, "INV-PEER-CHANNEL"
+                decode_answer(body)
         except (CodecError, FrameError) as error:
             self.log.warn_every(
                 STRANGER_LOG_MS,

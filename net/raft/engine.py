@@ -164,20 +164,25 @@ class RaftEngine:
                 self._election_timer.due_ms = now_ms + replica.config.alone_ms
         for given in inputs:
             self._take(given)
-            self._notice()
-        if replica.decisions.is_leader:
+        decisions = replica.decisions
+        if decisions.is_leader:
             self._leader.tick()
+            if not decisions.is_leader:
+                self._notice()
         elif now_ms >= self._election_timer.due_ms:
             self._votes.on_election_timeout()
-        self._notice()
+            self._notice()
         if replica.room.is_held:
             self._keep_to_memory()
         if self._leader.transfer is not None or self._held:
             self._end_transfer()
-        self._commit()
-        if replica.decisions.is_leader:
+        if decisions.commit > replica.commit:
+            self._commit()
+        if decisions.is_leader:
             self._leader.begin_rounds()
-        self._persist()
+        if replica.owes_term:
+            self._write_owed_term()
+        replica.persist()
         self._is_alone = len(replica.membership.members) == 1 and self._leads_alone()
         return self._whole()
 
@@ -221,10 +226,14 @@ class RaftEngine:
     # Inputs.
 
     def _take(self, given: raft.RaftInput) -> None:
-        """Take one input. A class pattern costs ten times a test of the type (hot path)."""
+        """Take one input; only messages and rare inputs can change term or leader.
+
+        A class pattern costs ten times a test of the type (hot path).
+        """
         replica = self._replica
         if type(given) is raft.Receive:
             self._receive(*given)
+            self._notice()
         elif type(given) is raft.Persisted:
             replica.persisted(given.sequence)
         elif type(given) is raft.Propose:
@@ -236,6 +245,7 @@ class RaftEngine:
                 self._follower.read(given.token)
         elif type(given) is not raft.Tick:
             self._take_rare(given)
+            self._notice()
 
     def _take_rare(self, given: raft.RaftInput) -> None:
         replica = self._replica
@@ -270,7 +280,7 @@ class RaftEngine:
             replica.leader = 0
         if self._known[2] and not leads:
             self._end_leading()
-        known = (replica.hard_state.term, replica.leader, leads)
+        known = (replica.term, replica.leader, leads)
         if known != self._known:
             self._follower.lose_leader()
             self._known = known
@@ -324,7 +334,7 @@ class RaftEngine:
         if message.term > term + TERMS_AHEAD_MAX:
             self._garbage += 1
             return
-        if isinstance(message, AppendEntries):
+        if type(message) is AppendEntries:
             if message.term < term:
                 self._follower.reject_older_term(peer)
             else:
@@ -403,6 +413,7 @@ class RaftEngine:
             self._propose(token, payload)
         if replica.decisions.is_leader:
             self._leader.tick()
+            self._notice()
 
     # Snapshots and the disk.
 
@@ -524,15 +535,14 @@ class RaftEngine:
         if removed and replica.decisions.is_leader:
             self._resign()
 
-    def _persist(self) -> None:
+    def _write_owed_term(self) -> None:
+        """Write the term that the full disk refused, if it is time; else send nothing."""
         replica = self._replica
-        if replica.owes_term:
-            has_news = replica.log.has_changed and not replica.room.is_held
-            if replica.now_ms >= self._owed_ms or has_news:
-                replica.has_voted = True
-            else:
-                replica.out.messages.clear()
-        replica.persist()
+        has_news = replica.log.has_changed and not replica.room.is_held
+        if replica.now_ms >= self._owed_ms or has_news:
+            replica.has_voted = True
+        else:
+            replica.out.messages.clear()
 
     def _whole(self) -> RaftOutput:
         replica, out = self._replica, self._replica.out

@@ -8,6 +8,7 @@ same leader.
 
 from attrs import define, field
 
+from core.model.tuples import new
 from net.raft.changes import change_of
 from net.raft.election import ElectionTimer
 from net.raft.messages import (
@@ -76,7 +77,7 @@ class Follower:
         """Handle an AppendEntries, whose term is not behind this member's."""
         replica, log = self.replica, self.replica.log
         decisions = replica.decisions
-        if message.term == replica.term and replica.leader not in (0, peer):
+        if peer != replica.leader and replica.leader and message.term == replica.term:
             return
         room = replica.room
         if room.is_held and not self._may_hold(message):
@@ -85,9 +86,8 @@ class Follower:
         matches = log.matches(message.previous, message.previous_term)
         fresh = log.fresh_of(message.entries if matches else ())
         truncates = bool(fresh) and fresh[0].index <= log.last_index
-        committed = max(decisions.commit, replica.commit)
         differs_at = fresh[0].index if truncates else 0 if matches else message.previous
-        if 0 < differs_at <= committed:
+        if differs_at and differs_at <= max(decisions.commit, replica.commit):
             # INV-LOG-MATCHES: a correct leader's log has everything that is committed. The sender
             # is faulty or has lost data. It is not followed, and no entry is dropped here.
             self.refused += 1
@@ -126,8 +126,8 @@ class Follower:
                     peer, AppendEntriesResponse(message.term, settled, False, message.stamp, told)
                 )
             if settled < matched and not room.is_held:
-                ack = AppendEntriesResponse(message.term, matched, False, message.stamp, told)
-                replica.send(peer, ack, matched)
+                ack = (message.term, matched, False, message.stamp, told)
+                replica.send(peer, new(AppendEntriesResponse, ack), matched)
             self._acked = message.term, matched, replica.now_ms
 
     def _may_hold(self, message: AppendEntries) -> bool:

@@ -124,12 +124,12 @@ class Leader:
 
     def hearing(self) -> list[Progress]:
         """Return the progress of the members that receive the log and have a link."""
-        members, leaving = self.replica.membership.members, self._leaving
-        return [
-            follower
-            for follower in self.book.values()
-            if follower.is_linked and (follower.number in members or follower.number in leaving)
-        ]
+        members = self.replica.membership.members
+        hearing: list[Progress] = []
+        for number, follower in self.book.items():
+            if follower.is_linked and (number in members or number in self._leaving):
+                hearing.append(follower)
+        return hearing
 
     # Entries.
 
@@ -184,7 +184,8 @@ class Leader:
             return
         follower.heard_ms = self.replica.now_ms
         follower.record_response(ack.stamp)
-        follower.record_log_end(ack.upto)
+        if follower.snapshot_index:
+            follower.record_log_end(ack.upto)
         if ack.differs:
             # Both sides skip what cannot match: one round trip for each term, not for each entry.
             upto = log.retreat(ack.upto, ack.upto_term) if ack.upto_term else ack.upto
@@ -192,7 +193,7 @@ class Leader:
         else:
             follower.reaches(ack.upto)
             follower.lacks_room = ack.upto_term == NO_ROOM
-            if follower.commit_sent >= self._leaving.get(peer, follower.commit_sent + 1):
+            if peer in self._leaving and follower.commit_sent >= self._leaving[peer]:
                 self.leaves(peer)
         follower.wants_snapshot = follower.next <= log.base_index
 
@@ -349,6 +350,8 @@ class Leader:
     def begin_rounds(self) -> None:
         """Answer confirmed rounds, and begin new ones once an entry of this term is committed."""
         replica, rounds = self.replica, self._rounds
+        if not (rounds.held or rounds.under_way):
+            return
         commit = replica.decisions.commit
         if rounds.held and replica.log.term_at(commit) == replica.term:
             before = rounds.under_way

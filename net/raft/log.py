@@ -18,12 +18,14 @@ class RaftLog:
 
     __slots__ = (
         "_entries", "_fresh", "_truncated", "_unsynced", "base_index", "base_term", "durable",
-        "size_bytes",
+        "last_index", "size_bytes",
     )  # fmt: skip
 
     def __init__(self, base: tuple[int, int], entries: Iterable[Entry]) -> None:
         self.base_index, self.base_term = base
         self._entries = list(entries)
+        self.last_index = self.base_index + len(self._entries)
+        """Index of the newest entry; the base index of an empty log."""
         self._unsynced: deque[tuple[int, int, int | None]] = deque()
         """(sequence, last index that it makes durable, index that it truncates from)."""
         self._fresh: list[Entry] = []
@@ -34,11 +36,6 @@ class RaftLog:
         self.durable = self.last_index
         """Index of the newest entry that is durable."""
         self.size_bytes = sum(len(entry.payload) for entry in self._entries)
-
-    @property
-    def last_index(self) -> int:
-        """Index of the newest entry; the base index of an empty log."""
-        return self.base_index + len(self._entries)
 
     @property
     def last_term(self) -> int:
@@ -101,6 +98,8 @@ class RaftLog:
 
     def count_within(self, first: int, size_bytes: int) -> int:
         """Return how many entries from `first` on fit into `size_bytes` together; at least one."""
+        if first == self.last_index:
+            return 1
         position = first - self.base_index - 1
         count = 1
         size = len(self._entries[position].payload)
@@ -126,7 +125,8 @@ class RaftLog:
 
     def append(self, entry: Entry) -> None:
         """Append an entry; its index must be the next one."""
-        assert entry.index == self.last_index + 1, "INV-LOG-DENSE"
+        self.last_index += 1
+        assert entry.index == self.last_index, "INV-LOG-DENSE"
         self._entries.append(entry)
         self._fresh.append(entry)
         self.size_bytes += len(entry.payload)
@@ -136,6 +136,7 @@ class RaftLog:
         position = index - self.base_index - 1
         self.size_bytes -= sum(len(entry.payload) for entry in self._entries[position:])
         del self._entries[position:]
+        self.last_index = self.base_index + len(self._entries)
         self.durable = min(self.durable, index - 1)
         self._unsynced = deque(
             (each, min(upto, index - 1), truncated) for each, upto, truncated in self._unsynced
@@ -169,7 +170,10 @@ class RaftLog:
         """Return the sequence that makes an entry durable; 0 if it is. Call `take` before."""
         if index <= self.durable:
             return 0
-        return next((sequence for sequence, upto, _ in self._unsynced if upto >= index), 0)
+        for sequence, upto, _ in self._unsynced:
+            if upto >= index:
+                return sequence
+        return 0
 
     def persisted(self, sequence: int) -> None:
         """Note that every persist up to this sequence is durable."""
@@ -189,6 +193,7 @@ class RaftLog:
         position = keep - self.base_index
         self.size_bytes -= sum(len(entry.payload) for entry in self._entries[position:])
         del self._entries[position:]
+        self.last_index = self.base_index + len(self._entries)
         self._fresh.clear()
         self._truncated = min(truncated, default=None)
         return keep
@@ -216,6 +221,7 @@ class RaftLog:
         self.base_index = index
         self.size_bytes -= sum(len(entry.payload) for entry in self._entries[:count])
         del self._entries[:count]
+        self.last_index = index + len(self._entries)
         return True
 
     def restart(self, index: int, term: int) -> None:
@@ -225,5 +231,5 @@ class RaftLog:
         self._fresh.clear()
         self._truncated = None
         self.base_index, self.base_term = index, term
-        self.durable = index
+        self.durable = self.last_index = index
         self.size_bytes = 0

@@ -246,8 +246,9 @@ def decode(data: bytes) -> Message:
         raise WireError(str(problem)) from problem
     if struct.pack(*fields) != data:
         raise WireError("a flag that is neither 0 nor 1")
-    _term(fields[1])
-    _number(max(fields))
+    if not fields[1] or max(fields) >= NUMBER_MAX:
+        _term(fields[1])
+        _number(max(fields))
     decoded: Message = new(shape, fields[1:])
     return decoded
 
@@ -256,7 +257,10 @@ def _decode_append(data: bytes) -> AppendEntries:
     _, term, previous, previous_term, commit, stamp, count = _APPEND_HEAD.unpack_from(data)
     if count > ENTRIES_MAX:
         raise WireError(f"{count} entries")
-    if _number(previous_term) > _term(term) or _number(previous) + count >= NUMBER_MAX:
+    if not term or (term | previous_term | previous | commit | stamp) >= NUMBER_MAX:
+        _term(term)
+        _number(max(previous_term, previous, commit, stamp))
+    if previous_term > term or previous + count >= NUMBER_MAX:
         raise WireError("previous")
     position, size = _APPEND_HEAD.size, len(data)
     index, newest = previous, previous_term
@@ -275,8 +279,7 @@ def _decode_append(data: bytes) -> AppendEntries:
         position += entry_size
     if position != size:
         raise WireError("bytes behind the last entry")
-    fields = (term, previous, previous_term, _number(commit), _number(stamp), entries)
-    return new(AppendEntries, fields)
+    return new(AppendEntries, (term, previous, previous_term, commit, stamp, entries))
 
 
 def _payload(payload: bytes) -> bytes:

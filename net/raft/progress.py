@@ -73,8 +73,10 @@ class Progress:
 
     def reaches(self, upto: int) -> None:
         """Record that it holds the log durably up to an index."""
-        self.match = max(self.match, upto)
-        self.next = max(self.next, self.match + 1)
+        if upto > self.match:
+            self.match = upto
+        if self.next <= self.match:
+            self.next = self.match + 1
 
     def rewinds(self, upto: int, stamp: int) -> bool:
         """Handle a rejection: move `next` back to `upto` + 1; return whether it did.

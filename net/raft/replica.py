@@ -89,6 +89,8 @@ class Replica:
     out: StepOutput = field(factory=StepOutput)
     me: int = field(init=False)
     """This member's id."""
+    term: int = field(init=False)
+    """The current term, that of `hard_state`."""
     decisions: RaftDecisions = field(init=False)
     """Raft's decisions (see `net.raft.decisions`); set once both objects exist."""
     _sequence: int = 0
@@ -104,11 +106,7 @@ class Replica:
 
     def __attrs_post_init__(self) -> None:
         self.me = self.config.member_id
-
-    @property
-    def term(self) -> int:
-        """The current term."""
-        return self.hard_state.term
+        self.term = self.hard_state.term
 
     @property
     def vote(self) -> int:
@@ -123,6 +121,7 @@ class Replica:
     def turn(self, term: int, *, vote: int) -> None:
         """Set term and vote. The step's messages wait until both are durable."""
         self.hard_state = HardState(term, vote, self.commit)
+        self.term = term
         self.has_voted = True
 
     def heed_log(self) -> None:
@@ -139,14 +138,11 @@ class Replica:
 
     def gated(self) -> list[tuple[int, bytes, int]]:
         """Return the step's messages, each with the persist sequence it waits for (0: none)."""
-        if not self.out.messages:
-            return []
         term = self._term_sequence if self._term_sequence > self._persisted else 0
-        gate_of = self.log.gate_of
-        return [
-            (peer, data, max(term, gate_of(index)) if index else term)
-            for peer, data, index in self.out.messages
-        ]
+        gated: list[tuple[int, bytes, int]] = []
+        for peer, data, index in self.out.messages:
+            gated.append((peer, data, max(term, self.log.gate_of(index)) if index else term))
+        return gated
 
     # The disk.
 

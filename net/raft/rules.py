@@ -16,13 +16,17 @@ from net.raft.replicator import Change, Entry
 class RaftRules:
     """Raft's decisions as the paper has them; `RaftDecisions` documents the methods."""
 
-    __slots__ = ("_leader", "_replica", "_votes", "commit", "is_leader")
+    __slots__ = ("_counted", "_leader", "_quorum_ms", "_replica", "_votes", "commit", "is_leader")
 
     def __init__(self, replica: Replica, leader: Leader) -> None:
         self._replica = replica
         self._leader = leader
         self._votes: set[int] = set()
         """Voters that granted this candidate their vote; empty for a follower."""
+        self._counted: list[int] | None = None
+        """The voters of the last CheckQuorum; the membership makes a new list for each change."""
+        self._quorum_ms = 0
+        """Until when a majority of them counts as heard."""
         self.commit = replica.commit
         self.is_leader = False
 
@@ -49,7 +53,9 @@ class RaftRules:
             log.truncate_from(fresh[0].index)
         for entry in fresh:
             log.append(entry)
-        self.commit = max(self.commit, min(message.commit, matched))
+        commit = min(message.commit, matched)
+        if commit > self.commit:
+            self.commit = commit
 
     def vote_requested(self, peer: int, message: RequestVote) -> bool:
         """Vote once in a term, and only for a candidate whose log is at least as up to date."""
@@ -102,33 +108,36 @@ class RaftRules:
 
     def advance(self) -> None:
         """Step down without a quorum; else move the commit index and send to each follower."""
-        if not self._has_majority():
+        replica = self._replica
+        is_known = replica.now_ms < self._quorum_ms and replica.membership.voters is self._counted
+        if not (is_known or self._has_majority()):
             self.resign()
             return
-        self.count_copies()
-        for follower in self._leader.hearing():
-            self._send(follower)
+        if replica.log.last_index > self.commit:
+            self.count_copies()
+        if self._leader.book:
+            for follower in self._leader.hearing():
+                self._send(follower)
 
     def _has_majority(self) -> bool:
         """CheckQuorum: whether a majority, with this member, answered in two election timeouts."""
         replica, leading = self._replica, self._leader
-        oldest_ms = replica.now_ms - 2 * replica.config.timing.election_ms
-        missing = replica.membership.majority
-        for each in replica.membership.voters:
-            if each == replica.me or leading.follower(each).heard_ms > oldest_ms:
-                missing -= 1
-        return missing <= 0
+        voters = self._counted = replica.membership.voters
+        heard_ms = sorted(
+            replica.now_ms if each == replica.me else leading.follower(each).heard_ms
+            for each in voters
+        )
+        last_ms = heard_ms[-replica.membership.majority]
+        self._quorum_ms = last_ms + 2 * replica.config.timing.election_ms
+        return replica.now_ms < self._quorum_ms
 
     def count_copies(self) -> None:
         """Move the commit index to what a majority holds durably, if that entry is of this term."""
         replica, leading, log = self._replica, self._leader, self._replica.log
-        if log.last_index <= self.commit:
-            return
         membership = replica.membership
-        held = [
-            log.durable if each == replica.me else leading.follower(each).match
-            for each in membership.voters
-        ]
+        held: list[int] = []
+        for each in membership.voters:
+            held.append(log.durable if each == replica.me else leading.follower(each).match)
         held.sort()
         index = held[-membership.majority]
         if index > self.commit and log.term_at(index) == replica.term:
@@ -138,15 +147,15 @@ class RaftRules:
         """Send the entries that a follower lacks, as its window allows, or a heartbeat if due."""
         replica, log = self._replica, self._replica.log
         now_ms, heartbeat_ms = replica.now_ms, replica.config.timing.heartbeat_ms
-        follower.expire_in_flight(now_ms - 5 * heartbeat_ms)
+        if follower.heard_ms <= (oldest_ms := now_ms - 5 * heartbeat_ms):
+            follower.expire_in_flight(oldest_ms)
         is_due = now_ms - follower.sent_ms >= heartbeat_ms
         if follower.wants_snapshot:
             if is_due:
                 self._leader.send(follower, max(follower.match, log.base_index), 0)
             return
-        last, message_bytes = log.last_index, replica.config.message_bytes
-        while follower.next <= last and not follower.is_full:
-            count = log.count_within(follower.next, message_bytes)
+        while follower.next <= log.last_index and not follower.is_full:
+            count = log.count_within(follower.next, replica.config.message_bytes)
             self._leader.send(follower, follower.next - 1, count)
             is_due = False
         is_behind = follower.commit_sent != self.commit

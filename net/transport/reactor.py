@@ -223,7 +223,7 @@ class Reactor:
             self._accepted(link, now_ms)
         touched, self._again = self._again, {}
         self._read_all(ready, touched, now_ms)
-        if is_asked:
+        if is_asked and now_ms >= self._sweeps.due_ms:
             self._sweep(now_ms)
         self._due_ms = self._application.turn(now_ms)
         self._flush_all(touched)
