@@ -376,8 +376,9 @@ class Node:
                 # Each member admits writes by its own quota: those that others admitted used up
                 # this member's.
                 self._raise_nospace()
-        for reads in self._pending_reads.applied(index):
-            self._answer_all(reads)
+        if self._pending_reads.waiting:
+            for reads in self._pending_reads.applied(index):
+                self._answer_all(reads)
         self._effects += self._forwarded_requests.applied(index)
 
     def _apply(self, proposed: Proposed, index: int, term: int) -> Sequence[Version]:

@@ -17,7 +17,7 @@ from core.events.inputs import QueryReceived
 class PendingReads:
     """The pending linearizable reads of one member."""
 
-    __slots__ = ("_gathered", "_under_way", "_unsent", "_waiting", "late_count", "newest")
+    __slots__ = ("_gathered", "_under_way", "_unsent", "late_count", "newest", "waiting")
 
     def __init__(self, first: int) -> None:
         """Number the rounds from `first` + 1.
@@ -33,7 +33,8 @@ class PendingReads:
         self._under_way: dict[int, list[QueryReceived]] = {}
         self._unsent: list[int] = []
         """Rounds that wait for a leader."""
-        self._waiting: deque[tuple[int, list[QueryReceived]]] = deque()
+        self.waiting: deque[tuple[int, list[QueryReceived]]] = deque()
+        """Reads whose index is not applied yet, with that index."""
 
     def gather(self, asked: QueryReceived) -> None:
         """Add a read to the next round."""
@@ -60,12 +61,12 @@ class PendingReads:
         reads = self._under_way.pop(number, [])
         if index <= applied_index:
             return reads
-        self._waiting.append((index, reads))
+        self.waiting.append((index, reads))
         return []
 
     def applied(self, applied_index: int) -> Iterator[list[QueryReceived]]:
         """Yield the reads that can be answered once `applied_index` is applied."""
-        waiting = self._waiting
+        waiting = self.waiting
         while waiting and waiting[0][0] <= applied_index:
             yield waiting.popleft()[1]
 

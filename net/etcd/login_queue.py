@@ -44,7 +44,7 @@ class LoginQueue:
     def __init__(self) -> None:
         self._series: OrderedDict[Source, _Series] = OrderedDict()
         """In the order of their last attempts."""
-        self._delayed: dict[Source, _Series] = {}
+        self.delayed: dict[Source, _Series] = {}
         """Those with attempts that wait."""
 
     def enter(self, source: Source, check: Callable[[], None], now_ms: int) -> bool:
@@ -54,7 +54,7 @@ class LoginQueue:
         if len(series.waiting) >= WAITING_MAX:
             return False
         series.waiting.append(check)
-        self._delayed[source] = series
+        self.delayed[source] = series
         self._go_on(source, series, now_ms)
         self._forget_oldest()
         return True
@@ -80,14 +80,12 @@ class LoginQueue:
 
     def tick(self, now_ms: int) -> None:
         """Check the attempts whose delay is over."""
-        for source, series in list(self._delayed.items()) if self._delayed else ():
+        for source, series in list(self.delayed.items()):
             self._go_on(source, series, now_ms)
 
     def next_due_ms(self) -> int | None:
         """Return when `tick` has something to do; None: not before a check has ended."""
-        if not self._delayed:
-            return None
-        due = [each.not_before_ms for each in self._delayed.values() if not each.under_way]
+        due = [each.not_before_ms for each in self.delayed.values() if not each.under_way]
         return min(due, default=None)
 
     def _go_on(self, source: Source, series: _Series, now_ms: int) -> None:
@@ -96,7 +94,7 @@ class LoginQueue:
             series.under_way += 1
             series.waiting.popleft()()
         if not series.waiting:
-            self._delayed.pop(source, None)
+            self.delayed.pop(source, None)
 
     def _forget_oldest(self) -> None:
         while len(self._series) > SERIES_MAX:

@@ -26,7 +26,8 @@ class PasswordJobs:
     def __init__(self, cost: int = COST_DEFAULT) -> None:
         self.cost = cost
         """bcrypt's, of new passwords."""
-        self._jobs: list[tuple[Job, Callable[[object], None]]] = []
+        self.jobs: list[tuple[Job, Callable[[object], None]]] = []
+        """Not submitted yet."""
         self._waiting = 0
 
     def run(self, job: Callable[[], object], then: Callable[[object], None]) -> bool:
@@ -39,12 +40,12 @@ class PasswordJobs:
             then(result)
 
         self._waiting += 1
-        self._jobs.append((Job("password", job), done))
+        self.jobs.append((Job("password", job), done))
         return True
 
     def take(self) -> list[tuple[Job, Callable[[object], None]]]:
         """Return the jobs to submit, each with a callback for its result."""
-        jobs, self._jobs = self._jobs, []
+        jobs, self.jobs = self.jobs, []
         return jobs
 
 

@@ -192,6 +192,9 @@ class ClientPort:
         self._lone_sync = 0
         """The journal position to sync once the turn's output is sent; 0 for none."""
         self._is_lone_awaited = False
+        self._began_us = 0
+        """When the driver's turn began."""
+        self._logins = maintenance.auth.logins.queue
         self._is_extra_turn = False
         """Whether `goes_on` asked for this turn. The reactor does not call it after that one."""
         self._done: list[DriverInput] = []
@@ -200,11 +203,13 @@ class ClientPort:
         self._questions: list[tuple[Hidden, int]] = []
         self._wake: Callable[[], None] = lambda: None
         encoder.set_term(driver.engine.role.term)
+        services.is_mute = maintenance.is_mute
 
     def start(self, wake: Callable[[], None]) -> None:
         """Start the helper threads; `wake` makes the reactor run a turn."""
         self._driver.clock_us = self._now_us
         self._driver.sync_here = self._sync_here
+        self._driver.send_now = self._send_now
         self._wake = wake
         self._syncer, self._jobs = self._helpers(self._sync_journal, wake)
         if self._peers is not None:
@@ -269,48 +274,30 @@ class ClientPort:
 
     def turn(self, now_ms: int) -> int | None:
         """Process everything that is waiting; return when the next turn is due."""
-        services = self._services
+        services, driver = self._services, self._driver
         services.now_ms = self._metrics.now.ms = now_ms
-        services.is_mute = self._maintenance.is_mute
-        auth = self._maintenance.auth
-        auth.tick(now_ms)
+        if self._logins.delayed:
+            self._logins.tick(now_ms)
         inputs = self._gather(now_ms)
-        began_us = self._now_us()
-        io = self._driver.turn(now_ms, inputs)
-        took_us = self._now_us() - began_us
+        self._began_us = self._now_us()
+        io = driver.turn(now_ms, inputs)
+        took_us = self._now_us() - self._began_us
         self._metrics.turn_us.observe(took_us)
-        self._metrics.now.ms += (took_us + 500) // 1000
-        if took_us > self._slow.apply_ms * 1000:
-            self._tell_slow_turn(io, took_us // 1000, now_ms)
-        self._deliver(io, now_ms)
-        node = self._driver.node
-        services.misses_leader = node.misses_leader
-        services.credentials = auth.credentials if node.state.auth.enabled else None
-        if services.is_holding:
-            services.release(node.state.applied_index, now_ms)
-        if services.misses_leader and node.is_leaderless:
+        if io.replies or io.notices or io.ended or self._notices:
+            self._deliver(io, now_ms, took_us)
+        if io.has_news or io.transferred:
+            self._follow_driver(io)
+        elif driver.buffer.put_count or driver.buffer.delete_count:
+            self._tally.turn()
+        is_holding = services.is_holding
+        if is_holding:
+            services.release(driver.node.state.applied_index, now_ms)
+        if services.misses_leader and driver.node.is_leaderless:
             services.end_leaderless()
-        self._maintenance.took_turn(io)
-        self._tally.turn()
         if now_ms >= self._unread.due_ms:
             self._unread.look(now_ms)
         self._start_work(io)
-        pieces_ms = self._maintenance.pump(now_ms)
-        sending = self._http.pump()
-        waits = services.inputs or self._cluster.inputs or self._maintenance.leadership.inputs
-        if io.busy or sending or waits or auth.inputs or self._notices:
-            return now_ms
-        due_ms = io.next_deadline_ms
-        if self._peers is not None and (peers_ms := self._peers.due_ms) is not None:
-            due_ms = peers_ms if peers_ms < due_ms else due_ms
-        is_writing = self._maintenance.is_sending or self._http.is_writing
-        if self._blocked or is_writing or services.is_holding:
-            due_ms = min(due_ms, now_ms + BLOCKED_LOOK_MS)
-        if pieces_ms is not None:
-            due_ms = min(due_ms, pieces_ms)
-        if (login_ms := auth.due_ms) is not None:
-            due_ms = min(due_ms, login_ms)
-        return due_ms
+        return self._next_turn_ms(io, now_ms, is_holding=is_holding)
 
     def goes_on(self) -> bool:
         """Sync a single client's batch in the reactor's task; return whether to run a turn.
@@ -394,6 +381,40 @@ class ClientPort:
         """Pass a request of the member itself to the next turn; its token is a `Call`."""
         self._services.inputs.append(given)
 
+    def _follow_driver(self, io: Io) -> None:
+        """Tell services, encoder and metrics of leader, members and users."""
+        services, maintenance, node = self._services, self._maintenance, self._driver.node
+        self._encoder.set_term(self._driver.engine.role.term)
+        services.is_mute = maintenance.is_mute
+        services.misses_leader = node.misses_leader
+        services.credentials = maintenance.auth.credentials if node.state.auth.enabled else None
+        maintenance.took_turn(io)
+        self._tally.turn()
+
+    def _next_turn_ms(self, io: Io, now_ms: int, *, is_holding: bool) -> int:
+        """Send more of long answers; return when the next turn is due."""
+        maintenance, due_ms = self._maintenance, io.next_deadline_ms
+        is_sending = maintenance.is_sending
+        if is_sending and (pieces_ms := maintenance.pump(now_ms)) is not None:
+            due_ms = min(due_ms, pieces_ms)
+        if (
+            self._http.pump()
+            or io.busy
+            or self._notices
+            or self._services.inputs
+            or self._cluster.inputs
+            or maintenance.leadership.inputs
+            or maintenance.auth.inputs
+        ):
+            return now_ms
+        if self._peers is not None and (peers_ms := self._peers.due_ms) is not None:
+            due_ms = peers_ms if peers_ms < due_ms else due_ms
+        if self._blocked or is_holding or is_sending or self._http.is_writing:
+            due_ms = min(due_ms, now_ms + BLOCKED_LOOK_MS)
+        if self._logins.delayed and (login_ms := self._logins.next_due_ms()) is not None:
+            due_ms = min(due_ms, login_ms)
+        return due_ms
+
     def _gather(self, now_ms: int) -> Sequence[DriverInput]:
         services = self._services
         inputs: list[DriverInput] = []
@@ -426,14 +447,30 @@ class ClientPort:
             inputs += self._peers.take(now_ms)
         return inputs
 
-    def _deliver(self, io: Io, now_ms: int) -> None:
+    def _send_now(self, io: Io) -> None:
+        """Send a turn's output, so that clients and members work during its housekeeping."""
+        if self._notices or len(io.notices) > NOTICES_PER_TURN:
+            return  # A turn takes one share of them, at its end.
+        if io.sends and self._peers is not None:
+            self._send(self._peers, io)
+        if io.replies or io.notices:
+            self._deliver(io, self._services.now_ms, self._now_us() - self._began_us)
+        self.flush()
+
+    def _deliver(self, io: Io, now_ms: int, took_us: int) -> None:
+        """Encode and remove answers and events of a turn that has taken `took_us` so far."""
         encoder = self._encoder
-        encoder.set_term(self._driver.engine.role.term)
+        if io.has_news:
+            encoder.set_term(self._driver.engine.role.term)
+        self._metrics.now.ms = now_ms + (took_us + 500) // 1000
         if io.replies:
+            if took_us > self._slow.apply_ms * 1000:
+                self._tell_slow_turn(io, took_us // 1000, now_ms)
             self._answer(io, now_ms)
         notices = self._notices
         if io.notices or notices:
             notices += io.notices
+            io.notices = []
             count = max(NOTICES_PER_TURN, len(notices) // 4)
             due = iter(notices[:count])
             del notices[:count]
@@ -447,16 +484,17 @@ class ClientPort:
                 call.notify(encoder, message)
                 if not stream.blocked:
                     self._hold_back(call)
-        for stream, failure in io.ended:
-            call = stream.token
-            if isinstance(call, WatchCall):
-                self._services.ended(call, failure)
+        if io.ended:
+            for stream, failure in io.ended:
+                if isinstance(call := stream.token, WatchCall):
+                    self._services.ended(call, failure)
+            io.ended = []
 
     def _answer(self, io: Io, now_ms: int) -> None:
         faultpoint("answer.before")
         encoder = self._encoder
         slow_ms = now_ms - self._slow.request_ms
-        replies = iter(io.replies)
+        replies, io.replies = iter(io.replies), []
         while reply := send_answers(replies, encoder, slow_ms):
             token, answer = reply
             assert isinstance(token, Call), "INV-TOKEN"
@@ -501,8 +539,8 @@ class ClientPort:
         self._is_extra_turn = False
         for job in io.jobs:
             self._submit(job, self._driver_job(job))
-        if passwords := self._maintenance.auth.passwords.take():
-            self._start_passwords(passwords)
+        if self._maintenance.auth.passwords.jobs:
+            self._start_passwords(self._maintenance.auth.passwords.take())
         if self._peers is not None:
             self._reach_peers(self._peers, io)
         if self._maintenance.jobs:
@@ -519,9 +557,7 @@ class ClientPort:
 
     def _reach_peers(self, peers: Peers, io: Io) -> None:
         if io.sends:
-            faultpoint("send.before")
-            peers.send(io.sends)
-            faultpoint("send.after")
+            self._send(peers, io)
         if io.snapshots:
             peers.send_snapshots(io.snapshots)
         if peers.jobs:
@@ -529,6 +565,12 @@ class ClientPort:
             peers.jobs.clear()
             for job, then in jobs:
                 self._submit(job, then)
+
+    def _send(self, peers: Peers, io: Io) -> None:
+        faultpoint("send.before")
+        peers.send(io.sends)
+        io.sends = []
+        faultpoint("send.after")
 
     def _submit(
         self, job: Job, then: Callable[[object], None], helper: HelperJobs | None = None

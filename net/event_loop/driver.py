@@ -110,6 +110,8 @@ class Driver:
         """Reports that the disk is full, and that the other members continue without it."""
         self.sync_here: Callable[[int], bool] = lambda _: False
         """If that is quick: syncs a batch, sends what `release` returns, and returns true."""
+        self.send_now: Callable[[Io], None] = lambda _: None
+        """May send a turn's output before its housekeeping, and removes what it has sent."""
         self._pace = pace
         self.proposals = Proposals(node.config.origin, node.config.request_timeout_ms)
         self._raft_inputs: list[raft.RaftInput] = [raft.Tick()]
@@ -171,26 +173,11 @@ class Driver:
         self._pass_requests(now_ms)
         if self._raft_inputs:
             self._step_engine(now_ms)
-        if self._pending_syncs.waiting and self._is_lone_write():
+        if self._pending_syncs.waiting and not (io.sends or io.replies or io.notices):
             self._finish_write(now_ms)
-        self._has_put_off = len(io.replies) >= ANSWERS_FIRST_MIN and self._may_put_off()
-        if self._has_put_off:
-            self._had_work = True
-        else:
-            self._had_work = (self._has_stepped or self._had_work) and node.has_work()
-            if self._had_work:
-                self._work(now_ms)
-            self._keep_house(now_ms)
         if node.failed:
             count_failed(self.metrics, node.failed)
-        if self._pending_syncs.waiting and not self._pending_syncs.is_syncing:
-            self._pending_syncs.ask(io, is_awaited=self._awaits_disk())
-        if self._outbox.asked:
-            self._outbox.tell(io)
-        io.busy = self._had_work or bool(self._raft_inputs or self._apply_queue.waiting)
-        node_due, self._has_stepped = node.next_due_ms if self._has_stepped else None, False
-        due_ms = self._timers.next_ms(node_due, self._store_due_ms)
-        io.next_deadline_ms = due_ms if due_ms > now_ms else now_ms
+        self._end_turn(io, now_ms)
         return io
 
     def replay(self, committed: Committed) -> None:
@@ -217,6 +204,28 @@ class Driver:
     def hold_flushes(self, hold: bool) -> None:
         """Pause writes to the store while it is copied to its next generation."""
         self._hold_flushes = hold
+
+    def _end_turn(self, io: Io, now_ms: int) -> None:
+        """Offer the output, do housekeeping, and say when the next turn is due."""
+        node, syncs = self.node, self._pending_syncs
+        if self._outbox.asked:
+            self._outbox.tell(io)
+        self._has_put_off = len(io.replies) >= ANSWERS_FIRST_MIN and self._may_put_off()
+        if self._has_put_off:
+            self._had_work = True
+        else:
+            if (io.replies or io.sends or io.notices) and not syncs.needs_thread:
+                self.send_now(io)
+            self._had_work = (self._has_stepped or self._had_work) and node.has_work()
+            if self._had_work:
+                self._work(now_ms)
+            self._keep_house(now_ms)
+        if syncs.waiting and not syncs.is_syncing:
+            syncs.ask(io, is_awaited=self._awaits_disk())
+        io.busy = self._had_work or bool(self._raft_inputs or self._apply_queue.waiting)
+        node_due, self._has_stepped = node.next_due_ms if self._has_stepped else None, False
+        due_ms = self._timers.next_ms(node_due, self._store_due_ms)
+        io.next_deadline_ms = due_ms if due_ms > now_ms else now_ms
 
     def _step_node(self, inputs: list[Input], now_ms: int) -> None:
         """Pass inputs to the core in order; consecutive commands together, if it admits all."""
@@ -245,6 +254,7 @@ class Driver:
                 if effect.changes:
                     changed.append(effect)
                 if effect.facts:
+                    io.has_news = True
                     self.buffer.add(Applied(effect.answer, (), effect.facts), now_ms)
                     count_facts(self.metrics, effect.facts)
             elif type(effect) is ProposeChange:
@@ -268,6 +278,7 @@ class Driver:
             self.buffer.add_changes(changed, now_ms)
 
     def _tick(self, now_ms: int) -> None:
+        self._io.has_news = True
         # Process pending keepalives before any lease expires.
         self._step_engine(now_ms)
         self._timers.ticked(now_ms)
@@ -326,6 +337,7 @@ class Driver:
             for outcome in out.resolved:
                 self._resolved(outcome, now_ms)
             if (role := out.role) is not None:
+                io.has_news = True
                 lead: Input = core_inputs.Deposed(role.term, role.leader)
                 if role.is_leader:
                     lead = core_inputs.Elected(role.term)
@@ -427,6 +439,7 @@ class Driver:
             self._full.is_reserve_gone = True
             return
         self._full.end()
+        self.journal.spare_room(False)
         self._untold.append(core_inputs.DiskRoom(has_room=True))
         self._raft_inputs.append(raft.DiskRoom(writes=True, is_free=True))
 
@@ -471,24 +484,24 @@ class Driver:
             self._raft_inputs.append(tried)
 
     def _sync_done(self, given: Synced) -> None:
-        for sequence, then in self._pending_syncs.done(given.batch):
+        self._made_durable(given.batch)
+
+    def _made_durable(self, batch: int) -> None:
+        for sequence, then in self._pending_syncs.done(batch):
             if sequence:
                 self._outbox.persisted(self._io, sequence)
                 self._raft_inputs.append(new(raft.Persisted, (sequence,)))
             if then is not None:
                 then()
 
-    def _is_lone_write(self) -> bool:
-        """Whether a small batch waits for this disk alone, and no output would wait for it."""
-        io = self._io
-        is_silent = not (io.sends or io.replies or io.notices)
-        return is_silent and self._pending_syncs.is_lone and self._awaits_disk()
-
     def _finish_write(self, now_ms: int) -> None:
-        """Sync, apply and answer in this turn: a second turn costs as much as the write."""
+        """If a small batch waits for this disk alone, sync, apply and answer it in this turn.
+
+        A second turn would cost as much as the write. Call it only while no output waits.
+        """
         batch = self._pending_syncs.appended
-        if self.sync_here(batch):
-            self._sync_done(Synced(batch))
+        if self._pending_syncs.is_lone and self._awaits_disk() and self.sync_here(batch):
+            self._made_durable(batch)
             self._step_engine(now_ms)
             # No turn for `Synced` follows, which would pass on what an election or a command freed.
             self._pass_requests(now_ms)
@@ -572,6 +585,7 @@ class Driver:
             self._apply_some(self.node.now_ms)
         self.store, state, dead = staged.take_over(self.store)
         self.buffer = StoreBuffer(state, self._pace)
+        self._io.has_news = True
         if dead:
             now_ms = self.node.now_ms
             self.buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=now_ms)
@@ -593,6 +607,8 @@ class Driver:
         effects = self.node.work()
         self._compaction_times.worked(effects, began_us, self.clock_us())
         self._perform(effects, now_ms)
+        if self._outbox.asked:
+            self._outbox.tell(self._io)
         self._had_work = self.node.has_work()
 
     def _keep_house(self, now_ms: int) -> None:
@@ -602,7 +618,6 @@ class Driver:
             self.buffer.wait(now_ms)
         elif (due := self.buffer.due_at_ms()) is not None:
             self._store_due_ms = due if now_ms < due else self._flush_some(now_ms)
-        self.journal.spare_room(self._full.is_full)
         if self.journal.wants_preparation and not self._preparing:
             self._preparing = True
             self._io.jobs.append(Job("prepare", self.journal.prepare_next))

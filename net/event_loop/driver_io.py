@@ -130,6 +130,7 @@ class Io:
     __slots__ = (
         "busy",
         "ended",
+        "has_news",
         "is_awaited", "is_lone",
         "jobs",
         "next_deadline_ms",
@@ -159,6 +160,8 @@ class Io:
         """Whether the sync is for one small batch, and there is little other work meanwhile."""
         self.is_awaited = False
         """Whether work continues right after the sync, without an answer of another member."""
+        self.has_news = False
+        """Whether term, leader, members, users or the compact revision may have changed."""
         self.busy = False
         """Whether more bounded work waits: take another turn soon."""
         self.next_deadline_ms = 0

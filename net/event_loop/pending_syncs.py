@@ -44,6 +44,11 @@ class PendingSyncs:
         """Whether one small batch waits, and no sync is under way."""
         return not self.is_syncing and len(self.waiting) == 1 and self._size_bytes <= LONE_BYTES_MAX
 
+    @property
+    def needs_thread(self) -> bool:
+        """Whether the sync thread must be asked at the end of this turn."""
+        return bool(self.waiting) and not self.is_syncing and not self.is_lone
+
     def ask(self, io: Io, *, is_awaited: bool) -> None:
         """Request a sync of all batches.
 

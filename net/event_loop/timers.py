@@ -8,13 +8,16 @@ from collections.abc import Callable
 NEVER_MS = 1 << 62
 TICK_MS = 50
 """Interval of ticks. Leases expire with this precision."""
+BUSY_TURNS = 25
+"""With more turns than this in `TICK_MS`, each tick costs less than asking whether it is needed."""
 
 
 class Timers:
     """The due times of one driver."""
 
     __slots__ = (
-        "_engine_due_ms", "_idle_ms", "_last_tick_ms", "_node_due_ms", "soon_at_ms", "tick_at_ms",
+        "_engine_due_ms", "_idle_ms", "_last_tick_ms", "_may_skip", "_node_due_ms", "_turns",
+        "soon_at_ms", "tick_at_ms",
     )  # fmt: skip
 
     def __init__(self, idle_ms: int) -> None:
@@ -26,10 +29,16 @@ class Timers:
         self.soon_at_ms = NEVER_MS
         """When the engine must be stepped before the next tick; `NEVER_MS` if it can wait."""
         self._node_due_ms: int | None = None
+        self._turns = 0
+        """Since the last tick."""
+        self._may_skip = idle_ms > TICK_MS
+        """Whether the next tick is left out unless something is due."""
 
     def ticked(self, now_ms: int) -> None:
         """Note that a tick ran at `now_ms`."""
-        self._last_tick_ms = now_ms
+        is_busy = self._turns * TICK_MS > BUSY_TURNS * max(TICK_MS, now_ms - self._last_tick_ms)
+        self._may_skip = self._idle_ms > TICK_MS and not is_busy
+        self._last_tick_ms, self._turns = now_ms, 0
 
     def heed(self, next_deadline_ms: int | None, soon_ms: int | None) -> None:
         """Store the due times that the engine returned from its last step."""
@@ -42,8 +51,9 @@ class Timers:
         `node_due` returns the core's next deadline; None if that cannot have changed. `flush_ms`
         is when the store must be written; None for never.
         """
+        self._turns += 1
         due_ms = self._last_tick_ms + TICK_MS
-        if self._idle_ms > TICK_MS and (other_ms := self._due_ms(node_due)) > due_ms:
+        if self._may_skip and (other_ms := self._due_ms(node_due)) > due_ms:
             due_ms = other_ms
         self.tick_at_ms = due_ms
         if self.soon_at_ms < due_ms:

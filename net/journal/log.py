@@ -35,11 +35,11 @@ class Place(NamedTuple):
 class Log:
     """The live packs. Of the pack before the first, `base`, only index and term are known."""
 
-    __slots__ = ("_base", "_last", "_runs", "_term_starts", "_terms")
+    __slots__ = ("_base", "_runs", "_term_starts", "_terms", "last_index")
 
     def __init__(self, base_index: Index, base_term: Term) -> None:
         self._base = base_index
-        self._last = base_index
+        self.last_index = base_index
         self._runs: list[Run] = []
         self._term_starts: list[int] = [base_index]
         self._terms: list[Term] = [base_term]
@@ -48,17 +48,13 @@ class Log:
     def first_index(self) -> Index:
         return Index(self._base + 1)
 
-    @property
-    def last_index(self) -> Index:
-        return self._last
-
     def term_at(self, index: int) -> Term:
         """Return the term of a live pack, or of the one before the first."""
-        assert self._base <= index <= self._last, "INV-JOURNAL-CONTIGUOUS"
+        assert self._base <= index <= self.last_index, "INV-JOURNAL-CONTIGUOUS"
         return self._terms[bisect_right(self._term_starts, index) - 1]
 
     def locate(self, index: int) -> Place:
-        assert self._base < index <= self._last, "INV-JOURNAL-CONTIGUOUS"
+        assert self._base < index <= self.last_index, "INV-JOURNAL-CONTIGUOUS"
         for run in reversed(self._runs):
             if run.offsets and run.first <= index:
                 at = index - run.first
@@ -72,7 +68,7 @@ class Log:
 
     def add(self, index: Index, term: Term, offset: int, seed: int) -> None:
         """Add a pack that was written to the newest segment."""
-        assert index == self._last + 1, "INV-JOURNAL-CONTIGUOUS"
+        assert index == self.last_index + 1, "INV-JOURNAL-CONTIGUOUS"
         run = self._runs[-1]
         if not run.offsets:
             run.first = index
@@ -80,7 +76,7 @@ class Log:
         run.seeds.append(seed)
         if index > run.highest:
             run.highest = index
-        self._last = index
+        self.last_index = index
         if term != self._terms[-1]:
             self._terms.append(term)
             self._term_starts.append(index)
@@ -93,7 +89,7 @@ class Log:
         if index <= self._base:
             self.restart(Index(index - 1), term_before)
             return
-        if index > self._last:
+        if index > self.last_index:
             return
         for run in reversed(self._runs):
             if run.offsets and run.first < index:
@@ -104,11 +100,11 @@ class Log:
             del run.seeds[:]
         while self._term_starts[-1] >= index:
             del self._term_starts[-1], self._terms[-1]
-        self._last = Index(index - 1)
+        self.last_index = Index(index - 1)
 
     def restarts(self, index: Index, term: Term) -> bool:
         """Return whether a snapshot mark at (index, term) restarts the log."""
-        if index > self._last:
+        if index > self.last_index:
             return True
         return index >= self._base and self.term_at(index) != term
 
@@ -117,7 +113,7 @@ class Log:
         for run in self._runs:
             del run.offsets[:]
             del run.seeds[:]
-        self._base = self._last = index
+        self._base = self.last_index = index
         self._term_starts, self._terms = [index], [term]
 
     def droppable(self, index: Index) -> int | None:

@@ -7,6 +7,7 @@ exception out of it ends the member.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from typing import cast
 
 from core.model.tuples import new
 from net.raft import replicator as raft
@@ -215,7 +216,7 @@ class RaftEngine:
             elif type(given) is raft.ReadIndex:
                 reads.append(given.token)
         if replica.log.durable > replica.commit:
-            replica.decisions.advance()
+            cast(RaftRules, replica.decisions).commit_alone()
             self._commit()
         for token in reads:
             out.read_ready.append((token, replica.commit))

@@ -70,7 +70,7 @@ class Leader:
     soon_ms: int | None = None
     """The next time for held commit indexes and read rounds, in ms; None without any."""
     _beaten_ms: int = 0
-    """When heartbeats were last due."""
+    """When heartbeats were last due; it counts while no follower is connected."""
     _packed: tuple[int, int, bytes] = (0, 0, b"")
     """The entries that were encoded last: first index, count, bytes."""
 
@@ -350,7 +350,7 @@ class Leader:
     def begin_rounds(self) -> None:
         """Answer confirmed rounds, and begin new ones once an entry of this term is committed."""
         replica, rounds = self.replica, self._rounds
-        if not (rounds.held or rounds.under_way):
+        if not (rounds.held or rounds.begun):
             return
         commit = replica.decisions.commit
         if rounds.held and replica.log.term_at(commit) == replica.term:
@@ -413,7 +413,7 @@ class Leader:
         replica.decisions.advance()
         if not replica.decisions.is_leader:
             return
-        if self._next_beat_ms() <= replica.now_ms:
+        if self._beaten_ms + replica.config.timing.heartbeat_ms <= replica.now_ms:
             self._beaten_ms = replica.now_ms
         for follower in self.book.values():
             if follower.wants_snapshot and follower.is_linked and self._hears(follower.number):

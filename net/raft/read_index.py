@@ -32,12 +32,13 @@ class ReadIndexRounds:
     held: list[ReadIndexClient] = field(factory=list[ReadIndexClient])
     """Requests without a round."""
     newest: int = 0
-    _rounds: dict[int, _Round] = field(factory=dict[int, _Round])
+    begun: dict[int, _Round] = field(factory=dict[int, _Round], alias="rounds")
+    """Rounds that are not confirmed, by number."""
 
     @property
     def under_way(self) -> int:
         """The newest round that is not confirmed; 0 for none."""
-        return next(reversed(self._rounds)) if self._rounds else 0
+        return next(reversed(self.begun)) if self.begun else 0
 
     def begin_each(self, commit: int, leader: int) -> int:
         """Begin a round for each member with queued requests; return the newest round's number.
@@ -54,18 +55,18 @@ class ReadIndexRounds:
 
     def confirm_one(self, member: int, number: int) -> None:
         """Record a member's confirmation of one round; it says nothing about earlier rounds."""
-        self._rounds[number].confirmed.add(member)
+        self.begun[number].confirmed.add(member)
 
     def begin(self, commit: int, leader: int) -> int:
         """Begin one round for all queued requests; return its number."""
         askers, self.held = self.held, []
         self.newest += 1
-        self._rounds[self.newest] = _Round(commit, askers, {leader})
+        self.begun[self.newest] = _Round(commit, askers, {leader})
         return self.newest
 
     def confirm(self, member: int, number: int) -> None:
         """Record a member's confirmation of all rounds up to `number`."""
-        for each, begun in self._rounds.items():
+        for each, begun in self.begun.items():
             if each <= number:
                 begun.confirmed.add(member)
 
@@ -74,16 +75,16 @@ class ReadIndexRounds:
     ) -> list[tuple[ReadIndexClient, int]]:
         """Remove the rounds that a majority confirmed; return their requests with their indexes."""
         told: list[tuple[ReadIndexClient, int]] = []
-        for each in list(self._rounds):
-            begun = self._rounds[each]
+        for each in list(self.begun):
+            begun = self.begun[each]
             if sum(member in begun.confirmed for member in voters) >= majority:
-                del self._rounds[each]
+                del self.begun[each]
                 told += [(asker, begun.index) for asker in begun.askers]
         return told
 
     def lose(self) -> list[ReadIndexClient]:
         """Remove all requests and return them."""
-        lost = [asker for each in self._rounds.values() for asker in each.askers] + self.held
-        self._rounds.clear()
+        lost = [asker for each in self.begun.values() for asker in each.askers] + self.held
+        self.begun.clear()
         self.held = []
         return lost

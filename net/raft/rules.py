@@ -115,9 +115,8 @@ class RaftRules:
             return
         if replica.log.last_index > self.commit:
             self.count_copies()
-        if self._leader.book:
-            for follower in self._leader.hearing():
-                self._send(follower)
+        for follower in self._leader.hearing():
+            self._send(follower)
 
     def _has_majority(self) -> bool:
         """CheckQuorum: whether a majority, with this member, answered in two election timeouts."""
@@ -142,6 +141,10 @@ class RaftRules:
         index = held[-membership.majority]
         if index > self.commit and log.term_at(index) == replica.term:
             self.commit = index
+
+    def commit_alone(self) -> None:
+        """As the only member, after a commit in its term: what is durable is committed."""
+        self.commit = self._replica.log.durable
 
     def _send(self, follower: Progress) -> None:
         """Send the entries that a follower lacks, as its window allows, or a heartbeat if due."""

@@ -88,6 +88,7 @@ class Connection:
     """This side sends nothing more; further input is discarded."""
     ignored_bytes: int = 0
     is_closed: bool = False
+    is_favoured: bool = attrs.field(default=False, kw_only=True)
 
     @property
     def due_ms(self) -> int:
@@ -116,6 +117,8 @@ class Reactor:
         self._connections: dict[int, Connection] = {}
         self._by_codec: dict[Codec, Connection] = {}
         self._again: dict[Connection, None] = {}
+        self._fed: dict[Connection, None] = {}
+        """Connections whose codec got input or a tick in this turn, until they are flushed."""
         self._written: dict[Connection, None] = {}
         """HTTP/1.1 connections whose answers came outside of `feed`."""
         self._unread: Sequence[tuple[int, int]] = ()
@@ -159,7 +162,23 @@ class Reactor:
 
     def flush(self) -> None:
         """Send all output now. The application may call it within its turn."""
-        self._flush_all({})
+        touched, self._fed = self._fed, {}
+        application = self._application
+        if application.dirty:
+            by_codec = self._by_codec
+            for codec in application.dirty:
+                connection = by_codec.get(codec)
+                if connection is not None:
+                    if not connection.is_favoured and codec.messages_in:
+                        connection.is_favoured = True
+                        connection.link.favour()
+                    touched[connection] = None
+            application.dirty.clear()
+        if self._written:
+            touched |= self._written
+            self._written = {}
+        for connection in touched:
+            self._flush(connection)
 
     def disconnect(self, is_revoked: Callable[[PeerInfo], bool]) -> None:
         """Close the connections of revoked clients at once."""
@@ -225,11 +244,14 @@ class Reactor:
         self._read_all(ready, touched, now_ms)
         if is_asked and now_ms >= self._sweeps.due_ms:
             self._sweep(now_ms)
-        self._due_ms = self._application.turn(now_ms)
-        self._flush_all(touched)
-        if self._application.goes_on():
+        self._fed = touched
+        application = self._application
+        self._due_ms = application.turn(now_ms)
+        if self._fed or self._written or application.dirty:
             self.flush()
-            self._due_ms = self._application.turn(self._now_ms())
+        if application.goes_on():
+            self.flush()
+            self._due_ms = application.turn(self._now_ms())
             self.flush()
         if touched:
             self._sweeps.expect(now_ms)
@@ -279,23 +301,6 @@ class Reactor:
         due_ms, stop_ms = self._due_ms, self._stop_ms
         is_stopping = stop_ms is not None and now_ms >= stop_ms
         return is_stopping or (due_ms is not None and now_ms >= due_ms)
-
-    def _flush_all(self, touched: dict[Connection, None]) -> None:
-        application = self._application
-        if application.dirty:
-            by_codec = self._by_codec
-            for codec in application.dirty:
-                connection = by_codec.get(codec)
-                if connection is not None:
-                    if codec.messages_in:
-                        connection.link.favour()
-                    touched[connection] = None
-            application.dirty.clear()
-        if self._written:
-            touched |= self._written
-            self._written = {}
-        for connection in touched:
-            self._flush(connection)
 
     def _accepted(self, link: Link, now_ms: int) -> None:
         peer = link.peer

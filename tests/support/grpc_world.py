@@ -23,6 +23,7 @@ from net.etcd.encode import Encoder
 from net.etcd.maintenance import Maintenance
 from net.etcd.port import ClientConnection, ClientPort
 from net.etcd.services import Services
+from net.event_loop.store_buffer import Pace
 from net.http2.limits import Http2Settings
 from net.observe.slow_requests import SlowLog
 from net.observe.telemetry import SILENT
@@ -163,6 +164,10 @@ class GrpcWorld:
         self.port.dirty.clear()
         for client in self.clients:
             client.hear()
+
+    def tick(self) -> None:
+        """Take a turn with a tick, in which the port notices what a test has done to the core."""
+        self.turn(after_ms=Pace().idle_ms)
 
     def settle(self, turns: int = 8) -> None:
         """Take enough turns for a proposal to be synced, applied and answered."""

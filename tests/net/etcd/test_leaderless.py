@@ -27,8 +27,8 @@ def world(tmp_path: Path) -> Iterator[GrpcWorld]:
 
 
 def lose_leader(world: GrpcWorld) -> None:
-    world.inner.node.step(Deposed(2))
-    world.turn()
+    world.port.give(Deposed(2))
+    world.tick()
 
 
 def test_every_call_that_wants_a_leader_is_refused_at_once(world: GrpcWorld) -> None:

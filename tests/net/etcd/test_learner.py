@@ -36,7 +36,7 @@ def world(tmp_path: Path) -> Iterator[GrpcWorld]:
 
 def learn(world: GrpcWorld) -> None:
     put_member(world.inner.node.state, MEMBER._replace(role=MemberRole.STAND_BY))
-    world.settle()
+    world.tick()
 
 
 REFUSED: list[tuple[str, Message]] = [
@@ -112,6 +112,6 @@ def test_a_member_that_is_removed_ends_once(world: GrpcWorld) -> None:
     world.settle()
     assert ended == []
     drop_member(world.inner.node.state, MEMBER.id)
-    world.settle()
-    world.settle()
+    world.tick()
+    world.tick()
     assert ended == [1]
