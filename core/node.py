@@ -10,6 +10,7 @@ when it is applied, and it is applied when the log has it durably.
 """
 
 from collections.abc import Callable, Sequence
+from itertools import repeat
 from operator import itemgetter
 
 from core.apply.agreement import MARK_EVERY, Agreement, Mark
@@ -249,12 +250,11 @@ class Node:
         )
 
     def on_commands(self, given: inputs.CommandsReceived) -> None:
-        effects, waiting, sequence = self._effects, self._waiting, self._sequence
-        for each in given.commands:
-            sequence += 1
-            effects.append(new(Propose, (sequence, b"", each.command)))
-            waiting[sequence] = each.token
-        self._sequence = sequence
+        tokens, commands, _ = zip(*given.commands, strict=True)
+        sequences = list(range(self._sequence + 1, self._sequence + 1 + len(tokens)))
+        self._effects += map(new, repeat(Propose), zip(sequences, repeat(b""), commands))
+        self._waiting.update(zip(sequences, tokens, strict=True))
+        self._sequence += len(tokens)
 
     def _admit(self, command: Command, size_bytes: int) -> Failure | None:
         if len(self._waiting) >= PROPOSALS_WAITING_MAX and type(command) is not AlarmSet:

@@ -102,6 +102,12 @@ def put_version(
     return new(Version, (key, mod, create, version, lease, number, framed, size, row_hash))
 
 
+def next_version(previous: Version, value: bytes, mod: int, lease: int, number: int, /) -> Version:
+    """Return the stored form of a put that replaces a live version; both share the key's bytes."""
+    key, create, count = previous.key, previous.create, previous.version
+    return put_version(key, value, mod, create, count + 1, lease, number)
+
+
 def put_versions(
     keys: Sequence[bytes],
     values: Sequence[bytes],
@@ -180,8 +186,11 @@ def framed_without_value(version: Version) -> bytes:
     if not size:
         return version.framed
     framed = version.framed
-    body = framed[1 + len(varint(_record_size(framed))) : len(framed) - size]
-    record = body[: len(body) - 1 - len(varint(size))]
+    whole = len(framed)
+    if size >= 0x80 and whole < 0x4003:  # Both lengths take two bytes, as for most objects.
+        record = framed[3 : whole - size - 3]
+    else:
+        record = record_of(framed)[: -size - 1 - len(varint(size))]
     return b"\x12" + varint(len(record)) + record
 
 

@@ -15,7 +15,7 @@ from attrs import frozen
 from core.auth.users import BrokenAuthError, Row as AuthRow, from_rows as auth_from_rows
 from core.management.database import from_stored, without_management
 from core.model.incremental import IncrementalJob, Steps
-from core.model.limits import KEY_COST_BYTES, VERSION_COST_BYTES
+from core.model.limits import KEY_COST_BYTES
 from core.model.members import BrokenMemberError, from_rows
 from core.model.records import Version, put_version, put_versions, tombstone
 from core.mvcc import superseded
@@ -31,6 +31,7 @@ from core.mvcc.state import (
     put_removed,
     version_bytes,
 )
+from core.mvcc.totals import totals_of
 
 _SLICE = 8192
 """Versions processed without a pause, once the rows are read: 2 to 5 ms."""
@@ -176,9 +177,10 @@ class _Loader:
 
     def _count(self, versions: list[Version], sign: int) -> None:
         """Add versions to the sums over live ones, or take them out."""
-        size = sum(map(len, map(_framed, versions))) + sum(map(len, map(_key, versions)))
-        self._live_bytes += sign * (size + len(versions) * (VERSION_COST_BYTES + KEY_COST_BYTES))
-        self._live_hash += sign * sum(map(_row_hash, versions))
+        totals = totals_of(versions, 0)
+        size = sum(totals.sizes) + sum(map(len, map(_key, versions)))
+        self._live_bytes += sign * (size + len(versions) * KEY_COST_BYTES)
+        self._live_hash += sign * totals.hash_sum
 
     def _make_deltas(self, logged: int) -> None:
         """Follow the rows, so that a start never holds a long history in full."""

@@ -10,10 +10,11 @@ from itertools import count
 from operator import attrgetter
 
 from core.model.limits import KEY_COST_BYTES, VERSION_COST_BYTES
-from core.model.records import Version, put_version, tombstone
+from core.model.records import Version, next_version, put_version, tombstone
 from core.mvcc.changelog import Entry
 from core.mvcc.state import CHAIN_FACTOR, HASH_MASK, State, key_bytes, version_bytes
 from core.mvcc.tombstones import tombstones
+from core.mvcc.totals import totals_of
 
 BULK_KEYS_MIN = 64
 """Fewer keys are deleted one by one: after more, the sorted keys count their positions anew."""
@@ -24,7 +25,7 @@ UsualPut = tuple[bytes, bytes, int, int | None]
 A plain tuple: Python unpacks it at a fifth of the cost of a named one.
 """
 
-_number, _framed, _row_hash, _lease = map(attrgetter, ("number", "framed", "row_hash", "lease"))
+_number, _lease = attrgetter("number"), attrgetter("lease")
 
 
 class Writer:
@@ -83,18 +84,15 @@ class Writer:
         state = self.state
         buried = tombstones(keys, self.main, state.change_count + 1)
         replaced = state.index.bury_all(keys, buried)
-        # Short passes: the processor overlaps their cache misses, which are most of the cost.
-        buried_bytes = sum(map(len, map(_framed, buried))) + len(keys) * VERSION_COST_BYTES
-        replaced_bytes = sum(map(len, map(_framed, replaced))) + len(keys) * VERSION_COST_BYTES
-        chain_hash, live_hash = state.chain_hash, state.live_hash - sum(map(_row_hash, replaced))
-        for row_hash in map(_row_hash, buried):
-            chain_hash = (chain_hash * CHAIN_FACTOR + row_hash) & HASH_MASK
+        made, gone = totals_of(buried, state.chain_hash), totals_of(replaced, 0)
+        buried_bytes = sum(made.sizes)
         for each in filter(_lease, replaced):
             _move_lease(state, each.key, each.lease, 0)
-        state.chain_hash, state.live_hash = chain_hash, live_hash & HASH_MASK
+        state.chain_hash = made.chain_hash
+        state.live_hash = (state.live_hash - gone.hash_sum) & HASH_MASK
         state.change_count += len(keys)
         state.resident_bytes += buried_bytes - sum(map(len, keys)) - len(keys) * KEY_COST_BYTES
-        self._superseded += replaced_bytes
+        self._superseded += sum(gone.sizes)
         self._buried += buried_bytes
         self.changes += buried
         return replaced
@@ -140,9 +138,8 @@ def put_each(state: State, puts: Iterator[UsualPut | None]) -> list[Version]:
     live, history = index.live, index.history
     main, number = state.revision, state.change_count
     versions: list[Version] = []
-    superseded: list[int] = []
+    replaced: list[Version | None] = []
     created: list[bytes] = []
-    live_hash, chain_hash = state.live_hash, state.chain_hash
     for put in puts:
         if put is None:
             break
@@ -157,32 +154,29 @@ def put_each(state: State, puts: Iterator[UsualPut | None]) -> list[Version]:
         if previous is None:
             version = put_version(key, value, main, main, 1, lease, number)
             created.append(key)
-            superseded.append(0)
-            old_lease = 0
+            if lease:
+                _move_lease(state, key, 0, lease)
         else:
-            key, _, create, put_count, old_lease, _, framed, _, old_hash = previous
-            version = put_version(key, value, main, create, put_count + 1, lease, number)
+            version = next_version(previous, value, main, lease, number)
+            key = previous.key
             if (older := history.get(key)) is None:
                 history[key] = [previous]
             else:
                 older.append(previous)
-            superseded.append(len(framed) + VERSION_COST_BYTES)
-            live_hash -= old_hash
-        if lease != old_lease:
-            _move_lease(state, key, old_lease, lease)
+            if lease != previous.lease:
+                _move_lease(state, key, previous.lease, lease)
         live[key] = version
         versions.append(version)
+        replaced.append(previous)
     if not versions:
         return versions
-    for row_hash in map(_row_hash, versions):
-        live_hash += row_hash
-        chain_hash = (chain_hash * CHAIN_FACTOR + row_hash) & HASH_MASK
-    state.live_hash, state.chain_hash = live_hash & HASH_MASK, chain_hash
-    state.resident_bytes += sum(map(len, map(_framed, versions))) + sum(map(len, created))
-    state.resident_bytes += len(versions) * VERSION_COST_BYTES + len(created) * KEY_COST_BYTES
+    made, gone = totals_of(versions, state.chain_hash), totals_of(replaced, 0)
+    state.chain_hash = made.chain_hash
+    state.live_hash = (state.live_hash + made.hash_sum - gone.hash_sum) & HASH_MASK
+    state.resident_bytes += sum(made.sizes) + sum(map(len, created)) + len(created) * KEY_COST_BYTES
     if created:
         index.order(created)
-    state.changes.extend(versions, superseded)
+    state.changes.extend(versions, gone.sizes)
     state.revision = main
     state.logged_count = state.change_count = number
     return versions

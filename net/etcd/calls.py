@@ -9,6 +9,8 @@ from typing import Any, Protocol
 from core.events.watch_types import Message, WatchStream
 from core.model.answers import Answer, RangeAnswer, RangeChunk, RangeParts
 from core.model.errors import Failure
+from core.model.operations import Put, Txn
+from net.etcd.decode import message_of
 from net.etcd.encode import Encoder
 from net.http2.stream import Kind
 from net.observe.metrics import RpcMetrics
@@ -107,7 +109,7 @@ class AnyConnection(Protocol):
 class Call:
     """A unary request."""
 
-    __slots__ = ("began_ms", "connection", "metrics", "over", "request", "stream")
+    __slots__ = ("_request", "began_ms", "connection", "metrics", "over", "stream")
 
     def __init__(
         self,
@@ -121,8 +123,19 @@ class Call:
         self.stream = stream
         self.metrics = metrics
         self.began_ms = began_ms
-        self.request = request
+        self._request: bytes | Put | Txn = request
+        """The native module gives the command of a usual write, which spares a copy."""
         self.over = False
+
+    @property
+    def request(self) -> bytes:
+        """The request's message."""
+        request = self._request
+        return request if isinstance(request, bytes) else message_of(request)
+
+    @request.setter
+    def request(self, message: bytes) -> None:
+        self._request = message
 
     def settle(self, encoder: Encoder, answer: Answer) -> None:
         """Send the core's answer, or the status if it is a failure."""

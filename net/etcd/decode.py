@@ -92,3 +92,17 @@ def _operation(message: pb.RequestOp) -> Operation:
     if kind == "request_txn":
         return txn_command(message.request_txn)
     return None  # type: ignore[return-value]  # refused by core.model.checks before it goes further
+
+
+def message_of(write: Put | Txn) -> bytes:
+    """Return the request of a usual write (`core.apply.usual_puts`): for logs, and slow."""
+    if isinstance(write, Put):
+        key, value, lease, *_ = write
+        return pb.PutRequest(key=key, value=value, lease=lease).SerializeToString()
+    (compare,), (put,), failure = write
+    assert isinstance(put, Put), "INV-TWINS-EQUAL"
+    return pb.TxnRequest(
+        compare=[pb.Compare(target=pb.Compare.MOD, key=put.key, mod_revision=int(compare.operand))],
+        success=[pb.RequestOp(request_put=pb.PutRequest.FromString(message_of(put)))],
+        failure=[pb.RequestOp(request_range=pb.RangeRequest(key=put.key)) for _ in failure],
+    ).SerializeToString()

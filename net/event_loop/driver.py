@@ -241,7 +241,9 @@ class Driver:
                 effects += node.step(given)
         self._perform(effects, now_ms)
 
-    def _perform(self, effects: Iterable[Effect], now_ms: int) -> None:
+    def _perform(
+        self, effects: Iterable[Effect], now_ms: int, commands: Sequence[Proposed] = ()
+    ) -> None:
         io = self._io
         self._has_stepped = True
         changed: list[Applied] = []
@@ -275,7 +277,7 @@ class Driver:
                 freed, done = effect.scrubbed_revision, effect.done
                 self.buffer.erase(effect.numbers, scrubbed=freed, done=done, now_ms=now_ms)
         if changed:
-            self.buffer.add_changes(changed, now_ms)
+            self.buffer.add_changes(changed, now_ms, commands)
 
     def _tick(self, now_ms: int) -> None:
         self._io.has_news = True
@@ -537,7 +539,7 @@ class Driver:
         began_us = self.clock_us()
         effects = self.node.step(new(Committed, (entry.index, entry.term, commands)))
         count_applied(self.metrics, commands, self.clock_us() - began_us)
-        self._perform(effects, now_ms)
+        self._perform(effects, now_ms, commands)
         if (change := change_of(entry.payload)) is not None:
             assert fits(self.node.state.members, change), "INV-CHANGE-FITS"
         faultpoint("apply.after")

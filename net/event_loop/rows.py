@@ -6,6 +6,7 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from core.apply.machine import Applied
+from core.model.codec import Proposed
 from core.model.records import Version
 from core.model.tuples import new
 from net.store.batch import ChangeRow
@@ -25,8 +26,14 @@ class Rows(NamedTuple):
     """Commands that deleted a key."""
 
 
-def rows_of(results: Sequence[Applied], history: dict[bytes, list[Version]], /) -> Rows:
-    """Return the rows of commands that were just applied. `history` may have later changes too."""
+def rows_of(
+    results: Sequence[Applied], history: dict[bytes, list[Version]], commands: Sequence[Proposed], /
+) -> Rows:
+    """Return the rows of commands that were just applied. `history` may have later changes too.
+
+    `commands` change no row. Where one is the put of the result at its place, the native form
+    shares its value: a copy in a fragmented heap costs as much as the rest of the row.
+    """
     rows: list[ChangeRow] = []
     put_count = key_bytes = value_bytes = delete_count = 0
     for applied in results:

@@ -16,6 +16,7 @@ from attrs import frozen
 
 from core.apply.auth import AuthChanged, TokenIssued
 from core.apply.machine import AlarmsNow, Applied, CompactedTo, LeaseGone, LeaseGranted, MembersNow
+from core.model.codec import Proposed
 from core.mvcc.state import State
 from net.disk import DiskFull
 from net.event_loop.dead_rows import DeadRows
@@ -106,11 +107,14 @@ class StoreBuffer:
                 case CompactedTo() | TokenIssued():
                     pass  # Every batch has the compact revision; no token is stored.
 
-    def add_changes(self, results: Sequence[Applied], now_ms: int) -> None:
+    def add_changes(
+        self, results: Sequence[Applied], now_ms: int, commands: Sequence[Proposed] = ()
+    ) -> None:
         """Gather the changes of commands that were just applied, without their facts."""
         if self._since_ms is None:
             self._since_ms = now_ms
-        rows, puts, key_bytes, value_bytes, deletes = rows_of(results, self._state.index.history)
+        history = self._state.index.history
+        rows, puts, key_bytes, value_bytes, deletes = rows_of(results, history, commands)
         self._changes += rows
         self._value_bytes += value_bytes
         self.put_bytes += key_bytes + value_bytes

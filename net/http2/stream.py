@@ -102,15 +102,18 @@ class Stream(Generic[M]):
     """An open stream.
 
     Services use `id`, `path`, `kind`, `method`, `headers`, `deadline_ms`, `queued_bytes`, and
-    `state`, which is theirs. The other attributes belong to the codec. Those that most streams
-    never change are on the class, so that a unary request sets only five.
+    `state`, which is theirs. The other attributes belong to the codec. Those that a unary request
+    never touches are on the class, so that its stream needs no dict.
     """
 
-    state: object = None
+    __slots__ = (
+        "__dict__", "__weakref__", "deadline_ms", "head", "id", "method", "receiving",
+        "send_credit", "sending", "state",
+    )  # fmt: skip
+
     queued_bytes: int = 0
     """Bytes passed in that are not framed yet."""
 
-    receiving: int = FRESH
     receive_window: int = STREAM_WINDOW_BYTES
     partial: bytearray | None = None
     """The message that is being received, with its prefix."""
@@ -120,9 +123,6 @@ class Stream(Generic[M]):
     """The message of a UNARY or SERVER_STREAM request, until END_STREAM arrives."""
     granted_bytes: int = 0
 
-    sending: int = UNSENT
-    send_credit: int = 0
-    """The send window minus the peer's initial window."""
     queue: deque[bytes | memoryview] | None = None
     ending: bytes | None = None
     """The header block to send after the queue."""
@@ -133,6 +133,11 @@ class Stream(Generic[M]):
         self.head = head
         self.method = head.method
         self.deadline_ms = deadline_ms
+        self.state: object = None
+        self.receiving: int = FRESH
+        self.sending: int = UNSENT
+        self.send_credit = 0
+        """The send window minus the peer's initial window."""
 
     @property
     def path(self) -> bytes:

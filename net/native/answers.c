@@ -52,7 +52,8 @@ static bool write_range(Writer *writer, const Header *header, PyObject *answer) 
   for (Py_ssize_t at = 0; at < PySequence_Fast_GET_SIZE(versions); at++) {
     PyObject *version = PySequence_Fast_GET_ITEM(versions, at);
     Span framed;
-    if (!IS_TUPLE(version, Version, 9) || !is_bytes(ITEM(version, 6), &framed)) return false;
+    if (!IS_TUPLE(version, Version, VERSION_FIELDS) || !is_bytes(ITEM(version, AT_FRAMED), &framed))
+      return false;
     write_span(writer, framed);
     if (!writer->room && writer->size > FRAME_BYTES_MAX) return false;  // Spares measuring a list.
   }

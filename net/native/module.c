@@ -16,6 +16,13 @@ PyObject *tuple_of(PyObject *class, PyObject *const *items, Py_ssize_t count) {
   return tuple;
 }
 
+PyObject *size_of(size_t size) {
+  static PyObject *shared[FRAME_BYTES_MAX];  // Owned, and made at their first use.
+  if (size >= FRAME_BYTES_MAX) return PyLong_FromSize_t(size);
+  if (!shared[size]) shared[size] = PyLong_FromSize_t(size);
+  return Py_XNewRef(shared[size]);
+}
+
 // Whether `class` is a subclass of tuple that was written in Python.
 static bool is_named_tuple(PyObject *class) {
   const unsigned long flags = Py_TPFLAGS_TUPLE_SUBCLASS | Py_TPFLAGS_HEAPTYPE | Py_TPFLAGS_BASETYPE;

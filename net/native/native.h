@@ -19,19 +19,22 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(make_pack, 2)     \
   X(decode_pack, 1)   \
   X(put_version, 7)   \
+  X(next_version, 5)  \
+  X(totals_of, 2)     \
   X(versions_of, 1)   \
   X(tombstones, 3)    \
   X(delta_of, 4)      \
   X(restored, 2)      \
   X(usual_puts, 1)    \
   X(applied_puts, 2)  \
-  X(rows_of, 2)       \
+  X(rows_of, 3)       \
   X(prefetch, 2)      \
   X(new, 2)
 
 // Named tuples: module, class, fields. The import fails if a class has other fields.
 #define TUPLES(X)                                                                               \
   X("core.apply.machine", Applied, "answer changes facts")                                      \
+  X("core.mvcc.totals", Totals, "hash_sum chain_hash sizes")                                    \
   X("net.event_loop.rows", Rows, "rows put_count key_bytes value_bytes delete_count")           \
   X("core.events.effects", Notify, "stream message")                                            \
   X("core.events.effects", Propose, "sequence payload command")                                 \
@@ -57,10 +60,12 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("core.model.codec", decode)            \
   X("core.model.codec", decode_pack)       \
   X("core.model.codec", encode)            \
+  X("core.model.records", next_version)    \
   X("core.model.records", put_version)     \
   X("core.model.records", row_hash_of)     \
   X("core.mvcc.delta", delta_of)           \
   X("core.mvcc.delta", restored)           \
+  X("core.mvcc.state", CHAIN_FACTOR)       \
   X("net.etcd.calls", Call)                \
   X("net.etcd.calls", WatchCall)           \
   X("net.http2.connection", Connection)    \
@@ -75,6 +80,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("core.model.codec", PACK_VERSION)          \
   X("core.model.limits", PACK_BYTES_MAX)       \
   X("core.model.limits", PACK_COMMANDS_MAX)    \
+  X("core.model.limits", VERSION_COST_BYTES)   \
   X("net.etcd.services", RAFT_ENVELOPE_BYTES)  \
   X("net.http2.inbound", WINDOW_LOW_BYTES)     \
   X("net.http2.limits", MESSAGE_WORK)          \
@@ -89,7 +95,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(_streams_max) X(_wake) X(_window) X(began_ms) X(connection) X(count_taken) X(deadline_ms)    \
   X(form) X(handled) X(has_sent) X(head) X(id) X(inputs) X(messages_in) X(messages_out)          \
   X(method) X(metrics) X(ms) X(now) X(now_ms) X(over) X(passes_requests_on) X(pending_bytes)     \
-  X(receiving) X(request) X(send_credit) X(sending) X(sent) X(state) X(stream) X(streams)        \
+  X(receiving) X(_request) X(send_credit) X(sending) X(sent) X(state) X(stream) X(streams)       \
   X(streams_opened) X(token) X(took_ms) X(window)
 
 #define AS_FUNCTION(name, count) PyObject *native_##name(PyObject *const *args);
@@ -147,6 +153,14 @@ static inline int to_number(PyObject *object, int64_t *into) {
   *into = PyLong_AsLongLong(object);
   return *into == -1 && PyErr_Occurred() ? -1 : 0;
 }
+
+static inline int to_unsigned(PyObject *object, uint64_t *into) {
+  *into = PyLong_AsUnsignedLongLong(object);
+  return *into == UINT64_MAX && PyErr_Occurred() ? -1 : 0;
+}
+
+// Returns a size as an int. Those of the usual objects are shared: each stored version has one.
+PyObject *size_of(size_t size);
 
 // Whether an object is an int of 64 bits. Sets no exception.
 static inline bool is_number(PyObject *object, int64_t *into) {
@@ -218,6 +232,12 @@ static inline PyObject *untracked(PyObject *tuple) {
   return tuple;
 }
 
+// The fields of a Version.
+enum {
+  AT_KEY, AT_MOD, AT_CREATE, AT_VERSION, AT_LEASE, AT_NUMBER, AT_FRAMED, AT_VALUE_SIZE, AT_ROW_HASH,
+  VERSION_FIELDS
+};
+
 // The usual write: a put without flags. If it is conditional, it is kube-apiserver's transaction:
 // "if the key's mod revision is this, put the key, else read it or do nothing".
 typedef struct {
@@ -238,6 +258,7 @@ typedef struct {
 PyObject *command_of(const Write *write);
 PyObject *query_of(const Read *read);
 bool is_usual_write(PyObject *command, Write *into);
+PyObject *only_put_of(PyObject *command);
 
 // messages.c: each returns whether the bytes have the usual form.
 bool parse_put(Span message, Write *into);

@@ -75,12 +75,19 @@ bool is_usual_write(PyObject *command, Write *into) {
          is_number(ITEM(compare, 4), &into->mod_revision);
 }
 
+// Returns a put, or the only put of a transaction that succeeds, borrowed; NULL for any other
+// command. Sets no exception.
+PyObject *only_put_of(PyObject *command) {
+  PyObject *put = IS_TUPLE(command, Txn, 3) ? only_item(ITEM(command, 1)) : command;
+  return IS_TUPLE(put, Put, 6) ? put : NULL;
+}
+
 static PyObject *usual_put_of(PyObject *proposed) {
   if (!IS_TUPLE(proposed, Proposed, 2)) return wrong_type("a Proposed");
   PyObject *command = ITEM(proposed, 1);
   Write write;
   if (!is_usual_write(command, &write)) Py_RETURN_NONE;
-  PyObject *put = write.is_conditional ? only_item(ITEM(command, 1)) : command;
+  PyObject *put = only_put_of(command);
   PyObject *revision = write.is_conditional ? ITEM(only_item(ITEM(command, 0)), 4) : Py_None;
   return untracked(PyTuple_Pack(4, ITEM(put, 0), ITEM(put, 1), ITEM(put, 2), revision));
 }

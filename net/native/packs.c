@@ -87,11 +87,6 @@ static bool read_proposal(Span command, Proposal *into) {
   return is_done(&reader);
 }
 
-static int to_unsigned(PyObject *object, uint64_t *into) {
-  *into = PyLong_AsUnsignedLongLong(object);
-  return *into == UINT64_MAX && PyErr_Occurred() ? -1 : 0;
-}
-
 // (proposal_id, command) -> bytes
 PyObject *native_encode(PyObject *const *args) {
   PyObject *id = args[0];

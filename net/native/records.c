@@ -70,7 +70,20 @@ PyObject *native_put_version(PyObject *const *args) {
   write_record(&writer, &record);
   OWNED framed = finished(bytes, &writer);
   OWNED row_hash = row_hash_of(framed);
-  OWNED value_size = PyLong_FromSize_t(record.value.size);
+  OWNED value_size = size_of(record.value.size);
   return untracked(TUPLE(Version, args[0], args[2], args[3], args[4], args[5], args[6], framed,
                          value_size, row_hash));
+}
+
+// (previous, value, mod, lease, number) -> Version
+PyObject *native_next_version(PyObject *const *args) {
+  PyObject *previous = args[0];
+  int64_t count;
+  if (!IS_TUPLE(previous, Version, VERSION_FIELDS) ||
+      !is_number(ITEM(previous, AT_VERSION), &count) || count == INT64_MAX)
+    return PyObject_Vectorcall(py.next_version, args, 5, NULL);
+  OWNED version = PyLong_FromLongLong(count + 1);
+  if (!version) return NULL;
+  return native_put_version((PyObject *[]){ITEM(previous, AT_KEY), args[1], args[2],
+                                           ITEM(previous, AT_CREATE), version, args[3], args[4]});
 }

@@ -26,7 +26,7 @@ static int count_requests(Intake *in) {
 
 // Returns an object of a class without calling its `__init__`.
 static PyObject *blank(PyObject *class) {
-  return PyBaseObject_Type.tp_new((PyTypeObject *)class, py.no_items, NULL);
+  return ((PyTypeObject *)class)->tp_alloc((PyTypeObject *)class, 0);
 }
 
 // Looks up a header block in the cache of `RequestReader`, whose keys lack `grpc-timeout`.
@@ -72,7 +72,9 @@ static Took take_headers(Intake *in, int64_t stream_id, Span block) {
   OWNED id = PyLong_FromLongLong(stream_id);
   OWNED stream = id ? blank(py.Stream) : NULL;
   if (!stream || SET(stream, id, id) || SET(stream, head, head) || SET(stream, method, method) ||
-      SET_NUMBER(stream, deadline_ms, deadline_ms) || PyDict_SetItem(in->streams, id, stream))
+      SET_NUMBER(stream, deadline_ms, deadline_ms) || SET(stream, state, Py_None) ||
+      SET_NUMBER(stream, receiving, py.FRESH) || SET_NUMBER(stream, sending, py.UNSENT) ||
+      SET(stream, send_credit, py.zero) || PyDict_SetItem(in->streams, id, stream))
     return FAILED;
   if (deadline_ms && (deadline_ms < in->soonest_ms || !in->soonest_ms))
     in->soonest_ms = deadline_ms;
@@ -91,12 +93,11 @@ static Took parse_operation(int64_t form, Span message, PyObject **operation) {
   return *operation ? TAKEN : FAILED;
 }
 
-static PyObject *begin_call(Intake *in, PyObject *stream, PyObject *method, Span message) {
-  OWNED metrics = GET(method, metrics);
-  OWNED request = metrics ? bytes_of(message) : NULL;
-  OWNED call = request ? blank(py.Call) : NULL;
+static PyObject *begin_call(Intake *in, PyObject *stream, PyObject *method, PyObject *request) {
+  OWNED metrics = request ? GET(method, metrics) : NULL;
+  OWNED call = metrics ? blank(py.Call) : NULL;
   if (!call || SET(call, connection, in->connection) || SET(call, stream, stream) ||
-      SET(call, metrics, metrics) || SET(call, began_ms, in->now) || SET(call, request, request) ||
+      SET(call, metrics, metrics) || SET(call, began_ms, in->now) || SET(call, _request, request) ||
       SET(call, over, Py_False) || SET_NUMBER(stream, receiving, py.CLOSED) ||
       SET(stream, state, call))
     return NULL;
@@ -105,7 +106,7 @@ static PyObject *begin_call(Intake *in, PyObject *stream, PyObject *method, Span
 
 static PyObject *input_of(int64_t form, PyObject *call, PyObject *operation, Span message) {
   if (form == RANGE) return TUPLE(QueryReceived, call, operation);
-  OWNED size = PyLong_FromLongLong((int64_t)message.size + py.RAFT_ENVELOPE_BYTES);
+  OWNED size = size_of(message.size + (size_t)py.RAFT_ENVELOPE_BYTES);
   return TUPLE(CommandReceived, call, operation, size);
 }
 
@@ -125,7 +126,8 @@ static Took take_data(Intake *in, int64_t stream_id, Span payload) {
   OWNED operation = NULL;
   Took parsed = receiving == py.FRESH ? parse_operation(form, message, &operation) : LEFT;
   if (parsed != TAKEN) return parsed;
-  OWNED call = begin_call(in, stream, method, message);
+  OWNED request = form == RANGE ? bytes_of(message) : Py_NewRef(operation);
+  OWNED call = begin_call(in, stream, method, request);
   OWNED input = input_of(form, call, operation, message);
   OWNED head = input ? GET(stream, head) : NULL;
   if (!head || PyList_Append(in->inputs, input)) return FAILED;

@@ -24,6 +24,8 @@ HOMES: Final = {
     "make_pack": "net.event_loop.proposals",
     "decode_pack": "core.model.codec",
     "put_version": "core.model.records",
+    "next_version": "core.model.records",
+    "totals_of": "core.mvcc.totals",
     "versions_of": "core.mvcc.loading",
     "tombstones": "core.mvcc.tombstones",
     "delta_of": "core.mvcc.delta",

@@ -56,7 +56,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
     payload = encode((LARGE, LARGE), UPDATE)
     batch = [Propose(LARGE, each, UPDATE) for each in (payload, b"")]
     batch.append(Propose(LARGE, b"", Put(b"key", b"value", prev_kv=True)))
-    versions = versions_of(ROWS)
+    versions, proposed = versions_of(ROWS), [Proposed(ProposalId(1, 1), UPDATE)] * 2
     notice = Notify(watch.watch_stream, Events(LARGE, 1, b"events", 1, False))
 
     def answers() -> tuple:
@@ -71,13 +71,15 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "make_pack": lambda: (batch, LARGE),
         "decode_pack": lambda: (encode_pack([payload] * 2),),
         "put_version": lambda: (b"key", b"v" * 300, LARGE, LARGE, 1, LARGE, LARGE),
+        "next_version": lambda: (versions[0], b"v" * 300, LARGE, LARGE, LARGE),
+        "totals_of": lambda: ([*versions, None], LARGE),
         "versions_of": lambda: (ROWS,),
         "tombstones": lambda: ([b"key", b"other"], LARGE, LARGE),
         "delta_of": lambda: (b"a value", b"the value", LARGE, 2),
         "restored": lambda: (b"\0a value", b"the value"),
-        "usual_puts": lambda: ([Proposed(ProposalId(1, 1), UPDATE)] * 2,),
+        "usual_puts": lambda: (proposed,),
         "applied_puts": lambda: ([(b"key", b"value", 0, LARGE)], versions[:1]),
-        "rows_of": lambda: ([Applied(Done(1), tuple(versions))], {b"key": versions}),
+        "rows_of": lambda: ([Applied(Done(1), tuple(versions))], {b"key": versions}, proposed),
         "prefetch": lambda: ([versions, None, (versions,), []], 3),
         "new": lambda: (PutAnswer, (LARGE, None)),
     }

@@ -19,7 +19,9 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 import net.native
+from core.events.inputs import CommandReceived
 from core.model import codec
+from net.etcd.calls import Call
 from net.http2.limits import Http2Settings
 from net.native import twins
 from net.native.sources import FOLDER, source_hash
@@ -81,6 +83,7 @@ def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
             connection.feed(data[:size], world.now_ms)
             data = data[size:]
             yield connection.has_more, connection.next_deadline_ms, list(connection.streams)
+            yield [each.token.request for each in world.services.inputs if _is_write(each)]
         if chance.random() < 0.02:
             connection.drain(world.now_ms)
         for _ in range(chance.randrange(4)):
@@ -92,6 +95,10 @@ def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
             world.port.dirty.clear()
     yield connection.messages_in, connection.messages_out, connection.streams_opened
     connection.eof()
+
+
+def _is_write(given: object) -> bool:
+    return isinstance(given, CommandReceived) and type(given.token) is Call
 
 
 def _decoded(chance: Random, packs: list[bytes]) -> Iterator[object]:
