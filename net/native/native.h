@@ -266,6 +266,17 @@ bool parse_txn(Span message, Write *into);
 bool parse_range(Span message, Read *into);
 bool parse_timeout(Reader *reader, int64_t *timeout_ms);
 
-// records.c
+// records.c: `put_version` in three steps; `put` holds its arguments. `fill_record` follows TAKEN,
+// and needs no interpreter lock.
+typedef struct {
+  Span key, value;
+  int64_t mod, create, version, lease;
+  PyObject *framed;  // Owned, until `end_record`.
+  Writer writer;
+  uint64_t hash;
+} Record;
+Took begin_record(Record *record, PyObject *const *put);
+void fill_record(Record *record);
+PyObject *end_record(Record *record, PyObject *const *put);
 int find_sha1(void);
 PyObject *row_hash_of(PyObject *framed);

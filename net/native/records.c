@@ -27,22 +27,25 @@ int find_sha1(void) {
   return 0;
 }
 
-PyObject *row_hash_of(PyObject *framed) {
+// Returns the row hash; 0 if Python must compute it. It needs no interpreter lock.
+static uint64_t hash_of(Span bytes) {
   uint64_t context[32];  // SHA_CTX has 96 bytes.
   uint8_t digest[20];
-  Span bytes;
-  if (to_span(framed, &bytes)) return NULL;
   if (!sha1.init || !sha1.init(context) || !sha1.update(context, bytes.start, bytes.size) ||
       !sha1.final(digest, context))
-    return PyObject_CallOneArg(py.row_hash_of, framed);
+    return 0;
   Reader reader = reader_of((Span){digest, sizeof digest});
-  return PyLong_FromUnsignedLongLong(read_fixed(&reader, 8));
+  return read_fixed(&reader, 8);
 }
 
-typedef struct {
-  Span key, value;
-  int64_t mod, create, version, lease;
-} Record;
+static PyObject *boxed_hash(PyObject *framed, uint64_t hash) {
+  return hash ? PyLong_FromUnsignedLongLong(hash) : PyObject_CallOneArg(py.row_hash_of, framed);
+}
+
+PyObject *row_hash_of(PyObject *framed) {
+  Span bytes;
+  return to_span(framed, &bytes) ? NULL : boxed_hash(framed, hash_of(bytes));
+}
 
 static void write_record(Writer *writer, const Record *record) {
   write_field(writer, DELIMITED(1), record->key.size);
@@ -55,24 +58,40 @@ static void write_record(Writer *writer, const Record *record) {
   write_span(writer, record->value);
 }
 
+Took begin_record(Record *record, PyObject *const *put) {
+  *record = (Record){0};
+  if (!is_bytes(put[0], &record->key) || !is_bytes(put[1], &record->value) ||
+      !is_number(put[2], &record->mod) || !is_number(put[3], &record->create) ||
+      !is_number(put[4], &record->version) || !is_number(put[5], &record->lease))
+    return LEFT;
+  Writer writer = counter();
+  write_record(&writer, record);
+  record->framed = begin_bytes(field_size(writer.size) + writer.size, &record->writer);
+  write_field(&record->writer, DELIMITED(2), writer.size);
+  return record->framed ? TAKEN : FAILED;
+}
+
+void fill_record(Record *record) {
+  write_record(&record->writer, record);
+  record->hash = hash_of((Span){record->writer.start, record->writer.room});
+}
+
+PyObject *end_record(Record *record, PyObject *const *put) {
+  if (!record->framed) return PyObject_Vectorcall(py.put_version, put, 7, NULL);
+  OWNED framed = finished(record->framed, &record->writer);
+  Py_CLEAR(record->framed);
+  OWNED row_hash = framed ? boxed_hash(framed, record->hash) : NULL;
+  OWNED value_size = row_hash ? size_of(record->value.size) : NULL;
+  return untracked(
+      TUPLE(Version, put[0], put[2], put[3], put[4], put[5], put[6], framed, value_size, row_hash));
+}
+
 // (key, value, mod, create, version, lease, number) -> Version
 PyObject *native_put_version(PyObject *const *args) {
   Record record;
-  if (!is_bytes(args[0], &record.key) || !is_bytes(args[1], &record.value) ||
-      !is_number(args[2], &record.mod) || !is_number(args[3], &record.create) ||
-      !is_number(args[4], &record.version) || !is_number(args[5], &record.lease))
-    return PyObject_Vectorcall(py.put_version, args, 7, NULL);
-  Writer writer = counter();
-  write_record(&writer, &record);
-  size_t size = writer.size;
-  OWNED bytes = begin_bytes(field_size(size) + size, &writer);
-  write_field(&writer, DELIMITED(2), size);
-  write_record(&writer, &record);
-  OWNED framed = finished(bytes, &writer);
-  OWNED row_hash = row_hash_of(framed);
-  OWNED value_size = size_of(record.value.size);
-  return untracked(TUPLE(Version, args[0], args[2], args[3], args[4], args[5], args[6], framed,
-                         value_size, row_hash));
+  Took took = begin_record(&record, args);
+  if (took == TAKEN) fill_record(&record);
+  return took == FAILED ? NULL : end_record(&record, args);
 }
 
 // (previous, value, mod, lease, number) -> Version

@@ -12,7 +12,7 @@ INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied ind
 
 import gc
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 from attrs import evolve, frozen
 
@@ -32,6 +32,7 @@ from net.event_loop.proposals import decode_entry
 from net.event_loop.store_buffer import Pace
 from net.journal import SEGMENT_BYTES, Journal, Recovered, Reserve, SnapshotMark
 from net.journal.reserve import RESERVE_BYTES
+from net.native.twins import is_native
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
 from net.peers.greeter import Greeter
@@ -64,9 +65,10 @@ from server.encryption.directory import (
     encrypt_store,
     mark_encrypted,
 )
-from server.process.heap_pages import fetched_ahead
+from server.process.heap_pages import STORE_BYTES_MIN, fetched_ahead
 from server.process.identity import cluster_id
 from server.process.incarnation import began_alone, configured_for, founding_index, identify
+from server.process.read_ahead import read_ahead
 from server.process.refusals import RefusedToStartError as RefusedToStartError
 
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
@@ -455,7 +457,12 @@ def _load(store: Store) -> tuple[State, list[int]]:
 
 def _read(store: Store) -> tuple[State, list[int]]:
     # Few rows at a time stay in the processor's cache: reading them costs a third less.
-    state, dead = load(facts_of(store), store.rows(128))
+    facts, chunks = facts_of(store), store.rows(128)
+    if is_native() and store.size_bytes() >= STORE_BYTES_MIN:
+        with closing(read_ahead(chunks)) as ahead:
+            state, dead = load(facts, ahead)
+    else:
+        state, dead = load(facts, chunks)
     _require_written(store.meta, state)
     return state, dead
 

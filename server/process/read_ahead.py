@@ -1,0 +1,39 @@
+"""Lets a second core read the rows of a large store while the first one copies and hashes them.
+
+The native `versions_of` releases the interpreter for that, a third of a start. Only passing objects
+are made in the thread: glibc would keep the memory of lasting ones for that thread alone.
+"""
+
+from collections.abc import Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from operator import itemgetter
+from typing import Final
+
+from net.store.batch import ChangeRow
+
+CHUNK_BYTES: Final = 2 << 20
+"""Each chunk costs two switches between the threads, and two chunks are in memory at a time."""
+_ROW_BYTES: Final = 256
+"""About what a row takes beside its value."""
+_value = itemgetter(9)
+
+
+def read_ahead(chunks: Iterator[list[ChangeRow]]) -> Generator[list[ChangeRow]]:
+    """Yield the rows in larger chunks, while a thread gets the next. Its errors are raised here.
+
+    Close the generator before anything else uses the source of the rows.
+    """
+    with ThreadPoolExecutor(1, thread_name_prefix="trine-rows") as thread:
+        coming = thread.submit(_gathered, chunks)
+        while rows := coming.result():
+            coming = thread.submit(_gathered, chunks)
+            yield rows
+
+
+def _gathered(chunks: Iterator[list[ChangeRow]]) -> list[ChangeRow]:
+    rows: list[ChangeRow] = []
+    size_bytes = 0
+    while size_bytes < CHUNK_BYTES and (chunk := next(chunks, None)) is not None:
+        rows += chunk
+        size_bytes += sum(map(len, filter(None, map(_value, chunk)))) + len(chunk) * _ROW_BYTES
+    return rows
