@@ -4,7 +4,7 @@ The native `versions_of` releases the interpreter for that, a third of a start. 
 are made in the thread: glibc would keep the memory of lasting ones for that thread alone.
 """
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from operator import itemgetter
 from typing import Final
@@ -15,7 +15,7 @@ CHUNK_BYTES: Final = 2 << 20
 """Each chunk costs two switches between the threads, and two chunks are in memory at a time."""
 _ROW_BYTES: Final = 256
 """About what a row takes beside its value."""
-_value = itemgetter(9)
+_value: Callable[[ChangeRow], bytes | None] = itemgetter(9)
 
 
 def read_ahead(chunks: Iterator[list[ChangeRow]]) -> Generator[list[ChangeRow]]:
