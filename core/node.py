@@ -175,13 +175,16 @@ class Node:
         numbers = reads.begin(has_leader=not self._timeouts.wants_leader())
         return [new(ReadIndex, (number,)) for number in numbers]
 
-    def work(self) -> Sequence[Effect]:
-        """Do one slice of background work; return its effects, none if there is no work."""
+    def work(self, *, scrubs: bool = True) -> Sequence[Effect]:
+        """Do one slice of background work; return its effects, none if there is no work.
+
+        Without `scrubs` it frees nothing that a compaction has made invisible.
+        """
         state = self.state
         if self.hub.unsynced:
             self.hub.catch_up(state)
         self._effects += self._long_reads.step(state, self.counts)
-        if not is_scrubbed(state):
+        if scrubs and not is_scrubbed(state):
             self._scrub()
         elif state.change_count >= state.deltas.due_at:
             state.deltas.step(state.changes, state.index.history, state.change_count)
@@ -197,12 +200,17 @@ class Node:
         """Whether no leader was known for so long that streams with `hasleader` metadata end."""
         return self._timeouts.is_leaderless(self.now_ms)
 
-    def has_work(self) -> bool:
+    def has_work(self, *, scrubs: bool = True) -> bool:
         """Whether `work` has anything to do."""
         state = self.state
-        if state.change_count >= state.deltas.due_at:
+        if state.change_count >= state.deltas.due_at or (scrubs and not is_scrubbed(state)):
             return True
-        return not is_scrubbed(state) or self._long_reads.has_work() or self.hub.has_work()
+        return self._long_reads.has_work() or self.hub.has_work()
+
+    @property
+    def is_scrub_awaited(self) -> bool:
+        """Whether a client waits until a compaction is freed."""
+        return bool(self._physical)
 
     @property
     def may_use_auth(self) -> bool:

@@ -32,6 +32,7 @@ from core.model.codec import Proposed
 from core.model.ids import Index, MemberId, Term
 from core.model.members import configuration, fits
 from core.model.tuples import new
+from core.mvcc.compaction import is_scrubbed
 from core.node import Node
 from net.disk import DiskFull
 from net.event_loop.apply_queue import ApplyQueue
@@ -62,9 +63,10 @@ from net.event_loop.full_disk import FullDisk
 from net.event_loop.outbox import Outbox, progress_of
 from net.event_loop.pending_syncs import PendingSyncs
 from net.event_loop.proposals import Proposals
+from net.event_loop.scrub_pace import QUIET_MS, ScrubPace
 from net.event_loop.staged_snapshots import StagedSnapshots
 from net.event_loop.store_buffer import Pace, StoreBuffer
-from net.event_loop.timers import Timers
+from net.event_loop.timers import NEVER_MS, Timers
 from net.faultpoint import faultpoint
 from net.journal import PACK as PACK_FRAME, Frame, HardState, Journal, SnapshotMark, StoreSwitch
 from net.observe.metrics import Metrics
@@ -118,6 +120,7 @@ class Driver:
         self._pending_syncs = PendingSyncs()
         self._apply_queue = ApplyQueue(pace)
         self._checkpoints = Checkpoints(pace)
+        self._scrub_pace = ScrubPace()
         self._preparing = False
         self._has_put_off = False
         """Whether the last turn left its housekeeping to this one."""
@@ -163,6 +166,8 @@ class Driver:
         if self._untold:
             untold, self._untold = self._untold, []
             self._perform(chain.from_iterable(map(node.step, untold)), now_ms)
+        if node_inputs:
+            self._scrub_pace.quiet_at_ms = now_ms + QUIET_MS
         if len(node_inputs) >= COMMANDS_MIN:
             self._step_node(node_inputs, now_ms)
         else:
@@ -211,20 +216,23 @@ class Driver:
         if self._outbox.asked:
             self._outbox.tell(io)
         self._has_put_off = len(io.replies) >= ANSWERS_FIRST_MIN and self._may_put_off()
+        work_due_ms = NEVER_MS
         if self._has_put_off:
-            self._had_work = True
+            self._had_work, work_due_ms = True, now_ms
         else:
             if (io.replies or io.sends or io.notices) and not syncs.needs_thread:
                 self.send_now(io)
             self._had_work = (self._has_stepped or self._had_work) and node.has_work()
             if self._had_work:
-                self._work(now_ms)
+                work_due_ms = self._work(now_ms)
             self._keep_house(now_ms)
         if syncs.waiting and not syncs.is_syncing:
             syncs.ask(io, is_awaited=self._awaits_disk())
-        io.busy = self._had_work or bool(self._raft_inputs or self._apply_queue.waiting)
+        io.busy = work_due_ms <= now_ms or bool(self._raft_inputs or self._apply_queue.waiting)
         node_due, self._has_stepped = node.next_due_ms if self._has_stepped else None, False
         due_ms = self._timers.next_ms(node_due, self._store_due_ms)
+        if work_due_ms < due_ms and not io.busy:
+            due_ms = work_due_ms
         io.next_deadline_ms = due_ms if due_ms > now_ms else now_ms
 
     def _step_node(self, inputs: list[Input], now_ms: int) -> None:
@@ -536,6 +544,7 @@ class Driver:
             self._apply(entry, commands, now_ms)
 
     def _apply(self, entry: raft.Entry, commands: Sequence[Proposed], now_ms: int) -> None:
+        self._scrub_pace.quiet_at_ms = now_ms + QUIET_MS
         began_us = self.clock_us()
         effects = self.node.step(new(Committed, (entry.index, entry.term, commands)))
         count_applied(self.metrics, commands, self.clock_us() - began_us)
@@ -604,21 +613,38 @@ class Driver:
             return False
         return bool(self._pending_syncs.waiting)
 
-    def _work(self, now_ms: int) -> None:
+    def _work(self, now_ms: int) -> int:
+        """Do a slice of the core's background work; return when the next one is due."""
+        node, state = self.node, self.node.state
+        scrub_ms = NEVER_MS if is_scrubbed(state) else self._scrub_due_ms()
+        scrubs = now_ms >= scrub_ms
+        if not (scrubs or node.has_work(scrubs=False)):
+            return scrub_ms
+        if scrubs:
+            self._scrub_pace.freed(now_ms, state.change_count)
         began_us = self.clock_us()
-        effects = self.node.work()
+        effects = node.work(scrubs=scrubs)
         self._compaction_times.worked(effects, began_us, self.clock_us())
         self._perform(effects, now_ms)
         if self._outbox.asked:
             self._outbox.tell(self._io)
-        self._had_work = self.node.has_work()
+        self._had_work = node.has_work(scrubs=scrubs)
+        if self._had_work:
+            return now_ms
+        self._had_work = not is_scrubbed(state)
+        return scrub_ms if self._had_work else NEVER_MS
+
+    def _scrub_due_ms(self) -> int:
+        if self.node.is_scrub_awaited or self._full.is_full:
+            return 0
+        return self._scrub_pace.due_ms(self.node.state.change_count)
 
     def _keep_house(self, now_ms: int) -> None:
         self._store_due_ms = None
         must_wait = self._full.was_full and not self._may_store()
         if must_wait or self._hold_flushes or self._checkpoints.is_emptying:
             self.buffer.wait(now_ms)
-        elif (due := self.buffer.due_at_ms()) is not None:
+        elif (due := self.buffer.due_at_ms(self._scrub_pace.quiet_at_ms)) is not None:
             self._store_due_ms = due if now_ms < due else self._flush_some(now_ms)
         if self.journal.wants_preparation and not self._preparing:
             self._preparing = True

@@ -21,6 +21,7 @@ from core.mvcc.state import State
 from net.disk import DiskFull
 from net.event_loop.dead_rows import DeadRows
 from net.event_loop.rows import rows_of
+from net.event_loop.scrub_pace import GAP_MS_MAX
 from net.faultpoint import faultpoint
 from net.store.batch import AuthRow, Batch, ChangeRow
 from net.store.errors import StoreHeld
@@ -138,15 +139,20 @@ class StoreBuffer:
         due = self.due_at_ms()
         return due is not None and now_ms >= due
 
-    def due_at_ms(self) -> int | None:
-        """Return since or from when `is_due` is true by time alone; None for never."""
+    def due_at_ms(self, quiet_at_ms: int = 0) -> int | None:
+        """Return since or from when `is_due` is true by time alone; None for never.
+
+        A batch that is only due for its dead rows waits for `quiet_at_ms`, `GAP_MS_MAX` at most.
+        """
         since_ms = self._since_ms
         if self._sealed or (since_ms is not None and self._is_full()):
             return self._not_before_ms
         if since_ms is None:
             return None
-        pace = self._pace
-        due = since_ms + (pace.erase_delay_ms if self._doomed else pace.flush_delay_ms)
+        due = since_ms + self._pace.flush_delay_ms
+        if self._doomed:
+            patient_ms = min(quiet_at_ms, since_ms + GAP_MS_MAX, due)
+            due = max(since_ms + self._pace.erase_delay_ms, patient_ms)
         return due if due > self._not_before_ms else self._not_before_ms
 
     def wait(self, now_ms: int) -> None:

@@ -23,7 +23,6 @@ from typing import Final
 import attrs
 
 from core.model.ids import Index, Term
-from core.model.tuples import new
 from net.disk import Disk, DiskFull, File
 from net.encryption.cipher import CIPHER
 from net.encryption.keys import Keyring
@@ -484,7 +483,7 @@ class Journal:
             else:
                 replay(Placed(frame, offset, seed), log, latest, self._directory)
         self._chain = batch.chain
-        self._end = new(Position, (start.segment, start.offset + len(batch.data)))
+        self._end = tuple.__new__(Position, (start.segment, start.offset + len(batch.data)))
 
     def _check_usable(self) -> None:
         if self._failure is not None:

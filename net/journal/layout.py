@@ -35,7 +35,6 @@ from typing import Final, NamedTuple
 import attrs
 
 from core.model.ids import Index, MemberId, Term
-from core.model.tuples import new
 from net.encryption.keys import ENVELOPE_BYTES
 
 FORMAT_VERSION: Final = 1
@@ -219,7 +218,7 @@ def encode_batch(frames: Sequence[Frame], at: Position, chain: int, synced: Posi
         seed = zlib.crc32(payload, zlib.crc32(fields, seed))
         out += (_CRC.pack(seed), fields, payload, pad := _PADS[length & 7])
         offset += _FRAME_BYTES + length + len(pad)
-    return new(Encoded, (b"".join(out), places, seed))
+    return tuple.__new__(Encoded, (b"".join(out), places, seed))
 
 
 @attrs.frozen

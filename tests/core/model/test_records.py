@@ -3,7 +3,14 @@
 import pytest
 from hypothesis import given, strategies as st
 
-from core.model.records import put_version, put_versions, record_in_etcd, tombstone, varint
+from core.model.records import (
+    framed_without_value,
+    put_version,
+    put_versions,
+    record_in_etcd,
+    tombstone,
+    varint,
+)
 from net.pb import kv_pb2
 
 COUNTS = st.integers(1, 1 << 40)
@@ -56,3 +63,10 @@ def test_the_record_in_etcd_has_the_fields_in_order(size: int, lease: int) -> No
         )
         assert record_in_etcd(version) == expected.SerializeToString(deterministic=True)
     assert record_in_etcd(tombstone(b"k", mod=5, number=2)) == b"\x0a\x01k"
+
+
+@pytest.mark.parametrize("key_size", [1, 127, 128, 17_000])
+@pytest.mark.parametrize("size", [0, 1, 100, 127, 128, *range(16_360, 16_390), 1 << 21])
+def test_a_record_without_its_value_is_that_of_an_empty_one(key_size: int, size: int) -> None:
+    whole, empty = (put_version(b"k" * key_size, bytes(n), 9, 8, 2, 7, 1) for n in (size, 0))
+    assert framed_without_value(whole) == empty.framed
