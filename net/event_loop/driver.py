@@ -621,7 +621,7 @@ class Driver:
         if not (scrubs or node.has_work(scrubs=False)):
             return scrub_ms
         if scrubs:
-            self._scrub_pace.freed(now_ms, state.change_count)
+            self._scrub_pace.freed(now_ms, state.change_count, self.buffer.put_bytes)
         began_us = self.clock_us()
         effects = node.work(scrubs=scrubs)
         self._compaction_times.worked(effects, began_us, self.clock_us())
@@ -637,7 +637,7 @@ class Driver:
     def _scrub_due_ms(self) -> int:
         if self.node.is_scrub_awaited or self._full.is_full:
             return 0
-        return self._scrub_pace.due_ms(self.node.state.change_count)
+        return self._scrub_pace.due_ms(self.node.state.change_count, self.buffer.put_bytes)
 
     def _keep_house(self, now_ms: int) -> None:
         self._store_due_ms = None

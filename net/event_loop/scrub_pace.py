@@ -1,39 +1,46 @@
 """Decides when the next slice of a compaction is freed: requests come first.
 
-A slice holds up a request for 3 to 5 ms. While requests follow each other, a member frees twice
-what they write, so that it catches up under any load. In a gap between them it goes on at once.
+A slice holds up a request for 3 to 5 ms. While requests follow each other, a member frees two
+changes for each new one, so that it catches up, and at least the bytes that they add: the quota
+counts that memory as free already. In a gap between requests it goes on at once.
 """
 
-from core.model.limits import SCRUB_SLICE_REVISIONS
+from core.model.limits import SCRUB_SLICE_REVISIONS, VERSION_COST_BYTES
 
 QUIET_MS = 5
 """So long after the last request, clients count as gone."""
 GAP_MS_MAX = 100
 """The longest time between two slices."""
 CHANGES_PER_SLICE = SCRUB_SLICE_REVISIONS // 2
+SLICE_BYTES_MIN = SCRUB_SLICE_REVISIONS * VERSION_COST_BYTES
+"""What a slice of the smallest versions frees."""
 
 
 class ScrubPace:
-    """The times of the last request and of the last slice. Owned by the driver."""
+    """The last request, and what was written since the last slice. Owned by the driver.
 
-    __slots__ = ("_paid_count", "_slice_ms", "quiet_at_ms")
+    `change_count` is the number of the newest change, `put_bytes` the sum of all puts so far.
+    """
+
+    __slots__ = ("_change_count", "_put_bytes", "_slice_ms", "quiet_at_ms")
 
     def __init__(self) -> None:
         self.quiet_at_ms = 0
         """`QUIET_MS` after the last request or applied entry; 0 if a slice has followed it."""
         self._slice_ms = -GAP_MS_MAX
-        self._paid_count = 0
-        """The number of the newest change for which a slice was freed."""
+        self._change_count = self._put_bytes = 0
 
-    def due_ms(self, change_count: int) -> int:
-        """Return when the next slice is due; `change_count`: the number of the newest change."""
-        if change_count - self._paid_count >= CHANGES_PER_SLICE:
+    def due_ms(self, change_count: int, put_bytes: int) -> int:
+        """Return when the next slice is due."""
+        changes = change_count - self._change_count
+        added_bytes = put_bytes - self._put_bytes + changes * VERSION_COST_BYTES
+        if changes >= CHANGES_PER_SLICE or added_bytes >= SLICE_BYTES_MIN:
             return 0
         return min(self.quiet_at_ms, self._slice_ms + GAP_MS_MAX)
 
-    def freed(self, now_ms: int, change_count: int) -> None:
-        """Note a slice. Only the changes beyond whole slices count towards the next."""
-        unpaid = change_count - self._paid_count
-        is_earned = unpaid >= CHANGES_PER_SLICE
-        self._paid_count = change_count - (unpaid % CHANGES_PER_SLICE if is_earned else 0)
+    def freed(self, now_ms: int, change_count: int, put_bytes: int) -> None:
+        """Note a slice. Changes beyond its share count towards the next one."""
+        changes = change_count - self._change_count
+        left = changes % CHANGES_PER_SLICE if changes >= CHANGES_PER_SLICE else 0
+        self._change_count, self._put_bytes = change_count - left, put_bytes
         self._slice_ms, self.quiet_at_ms = now_ms, 0

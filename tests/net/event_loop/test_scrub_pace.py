@@ -6,8 +6,8 @@ from core.events.inputs import CommandReceived, QueryReceived
 from core.model.limits import SCRUB_SLICE_REVISIONS as SLICE
 from core.model.operations import Compact, Put, Range, Txn
 from core.mvcc.compaction import is_scrubbed
-from net.event_loop.scrub_pace import GAP_MS_MAX, QUIET_MS
-from tests.support.driver_world import DriverWorld
+from net.event_loop.scrub_pace import GAP_MS_MAX, QUIET_MS, SLICE_BYTES_MIN
+from tests.support.driver_world import DriverWorld, put
 
 KEYS = 100
 READ = QueryReceived("reader", Range(b"k"))
@@ -63,6 +63,15 @@ def test_writes_free_twice_as_much_as_they_replace(world) -> None:
         world.turn(CommandReceived("writer", REWRITE, 10), after_ms=0)
         world.synced(READ)
     assert 2 * 20 * KEYS <= freed(world) - before <= 2 * 20 * KEYS + SLICE
+
+
+def test_each_large_write_frees_a_slice(world) -> None:
+    compact(world)
+    before = freed(world)
+    for _ in range(3):
+        world.turn(put("writer", bytes(SLICE_BYTES_MIN)), after_ms=0)
+        world.synced(READ)
+    assert freed(world) - before == 3 * SLICE
 
 
 def test_a_physical_compaction_does_not_give_way(world) -> None:
