@@ -483,7 +483,7 @@ class Journal:
             else:
                 replay(Placed(frame, offset, seed), log, latest, self._directory)
         self._chain = batch.chain
-        self._end = tuple.__new__(Position, (start.segment, start.offset + len(batch.data)))
+        self._end = Position(start.segment, start.offset + len(batch.data))
 
     def _check_usable(self) -> None:
         if self._failure is not None:

@@ -218,7 +218,7 @@ def encode_batch(frames: Sequence[Frame], at: Position, chain: int, synced: Posi
         seed = zlib.crc32(payload, zlib.crc32(fields, seed))
         out += (_CRC.pack(seed), fields, payload, pad := _PADS[length & 7])
         offset += _FRAME_BYTES + length + len(pad)
-    return tuple.__new__(Encoded, (b"".join(out), places, seed))
+    return Encoded(b"".join(out), places, seed)
 
 
 @attrs.frozen
