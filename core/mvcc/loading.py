@@ -40,8 +40,6 @@ _sub = itemgetter(2)
 _key = attrgetter("key")
 _mod = attrgetter("mod")
 _put_number = attrgetter("version")
-_framed = attrgetter("framed")
-_row_hash = attrgetter("row_hash")
 _lease = attrgetter("lease")
 
 Row = tuple[int, int, int, bytes, int, int, int, int, int, bytes | None]

@@ -4,9 +4,8 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import NamedTuple
 
-from core.model.limits import VERSION_COST_BYTES
 from core.model.records import Version
-from core.mvcc.state import CHAIN_FACTOR, HASH_MASK
+from core.mvcc.state import CHAIN_FACTOR, HASH_MASK, version_bytes
 
 _row_hash = attrgetter("row_hash")
 
@@ -26,5 +25,5 @@ def totals_of(versions: Sequence[Version | None], chain_hash: int, /) -> Totals:
     hashes = list(map(_row_hash, filter(None, versions)))
     for row_hash in hashes:
         chain_hash = (chain_hash * CHAIN_FACTOR + row_hash) & HASH_MASK
-    sizes = [0 if each is None else len(each.framed) + VERSION_COST_BYTES for each in versions]
+    sizes = [0 if each is None else version_bytes(each) for each in versions]
     return Totals(sum(hashes) & HASH_MASK, chain_hash, sizes)

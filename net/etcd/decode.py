@@ -95,7 +95,7 @@ def _operation(message: pb.RequestOp) -> Operation:
 
 
 def message_of(write: Put | Txn) -> bytes:
-    """Return the request of a usual write (`core.apply.usual_puts`): for logs, and slow."""
+    """Encode a usual write (`core.apply.usual_puts`) as its request. Not for the hot path."""
     if isinstance(write, Put):
         key, value, lease, *_ = write
         return pb.PutRequest(key=key, value=value, lease=lease).SerializeToString()

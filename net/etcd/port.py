@@ -277,7 +277,7 @@ class ClientPort:
         services, driver = self._services, self._driver
         services.now_ms = self._metrics.now.ms = now_ms
         if self._logins.delayed:
-            self._logins.tick(now_ms)
+            self._maintenance.auth.tick(now_ms)
         inputs = self._gather(now_ms)
         self._began_us = self._now_us()
         io = driver.turn(now_ms, inputs)
@@ -411,7 +411,7 @@ class ClientPort:
             due_ms = peers_ms if peers_ms < due_ms else due_ms
         if self._blocked or is_holding or is_sending or self._http.is_writing:
             due_ms = min(due_ms, now_ms + BLOCKED_LOOK_MS)
-        if self._logins.delayed and (login_ms := self._logins.next_due_ms()) is not None:
+        if self._logins.delayed and (login_ms := maintenance.auth.due_ms) is not None:
             due_ms = min(due_ms, login_ms)
         return due_ms
 

@@ -8,7 +8,7 @@ counts that memory as free already. In a gap between requests it goes on at once
 from core.model.limits import SCRUB_SLICE_REVISIONS, VERSION_COST_BYTES
 
 QUIET_MS = 5
-"""So long after the last request, clients count as gone."""
+"""After this time without a request, a member frees a slice each turn."""
 GAP_MS_MAX = 100
 """The longest time between two slices."""
 CHANGES_PER_SLICE = SCRUB_SLICE_REVISIONS // 2

@@ -13,7 +13,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 from net.http2.outbound import Outbound
 from net.http2.status import page_headers
-from net.http2.stream import CLOSED, RECEIVING, UNSENT, Kind, Page, Stream
+from net.http2.stream import CLOSED, RECEIVING, Kind, Page, Stream
 from net.transport.http1 import (
     Http1Exchange,
     Http1Pending,
@@ -40,11 +40,7 @@ class PageStream(Stream[M]):
     """A stream with a request that is not a gRPC call; the gRPC handler does not know it."""
 
     def __init__(self, stream_id: int, *, ended: bool) -> None:
-        self.id = stream_id
-        self.deadline_ms = 0
-        self.state = None
-        self.receiving = CLOSED if ended else RECEIVING
-        self.sending, self.send_credit = UNSENT, 0
+        self._begin(stream_id, 0, CLOSED if ended else RECEIVING)
         self.exchange: Http1Exchange | None = None
         """What serves the request, until its answer has ended."""
 

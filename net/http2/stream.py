@@ -129,12 +129,16 @@ class Stream(Generic[M]):
     in_ring: bool = False
 
     def __init__(self, stream_id: int, head: Head[M], deadline_ms: int) -> None:
-        self.id = stream_id
         self.head = head
         self.method = head.method
+        self._begin(stream_id, deadline_ms, FRESH)
+
+    def _begin(self, stream_id: int, deadline_ms: int, receiving: int) -> None:
+        """Set the slots that every kind of stream needs; a subclass without a head calls it too."""
+        self.id = stream_id
         self.deadline_ms = deadline_ms
         self.state: object = None
-        self.receiving: int = FRESH
+        self.receiving = receiving
         self.sending: int = UNSENT
         self.send_credit = 0
         """The send window minus the peer's initial window."""
