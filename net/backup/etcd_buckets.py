@@ -27,13 +27,11 @@ from core.mvcc.loading import Facts
 from core.mvcc.state import NOT_COMPACTED
 from net.backup import etcd_auth
 from net.backup.bbolt import Pair, Reader, Writer
+from net.backup.facts import STORAGE_VERSION
 from net.disk import File
 from net.pb import kv_pb2, rpc_pb2 as pb, storage_pb2
 from net.store.batch import AuthRow, ChangeRow, unsigned
 from net.store.errors import StoreError
-
-STORAGE_VERSION: Final = "3.6.0"
-"""The version of the buckets that Trine writes: the newest that etcd 3.6 reads, and 3.7 as well."""
 
 _REVISION: Final = Struct(">QcQ")
 _TOMBSTONE_BYTES: Final = _REVISION.size + 1

@@ -1,6 +1,7 @@
 """Returns what a store has besides its change rows, in the form that the core loads."""
 
 from collections.abc import Sequence
+from typing import Final
 
 from core.mvcc.loading import Facts
 from core.mvcc.state import NOT_COMPACTED
@@ -8,6 +9,9 @@ from net.store import content, meta
 from net.store.batch import AuthRow, Meta
 from net.store.connection import Database
 from net.store.store import Store
+
+STORAGE_VERSION: Final = "3.6.0"
+"""The version of the buckets that Trine writes: the newest that etcd 3.6 reads, and 3.7 as well."""
 
 
 def facts_of(store: Store) -> Facts:

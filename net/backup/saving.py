@@ -16,12 +16,11 @@ import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from attrs import frozen
 
 from core.model.incremental import Steps
-from net.backup import etcd_snapshot
 from net.disk import Disk, DiskFull, RealDisk, keep_private
 from net.encryption.keys import keyring_from, keys_text
 from net.store import connection
@@ -29,6 +28,9 @@ from net.store.encrypted_disk import keyring_of, vfs_of, with_keys
 from net.store.errors import StoreClosed, StoreError, disk_errors
 from net.store.seal import Backup
 from net.store.store import Store
+
+if TYPE_CHECKING:
+    from net.backup.etcd_snapshot import Inspect
 
 WAIT_S: Final = 0.05
 """How long a step waits at most: other jobs run in between."""
@@ -53,6 +55,8 @@ If it is closed before its end, or fails, it may leave a partial file.
 
 def here(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
     """Save in this thread, in one step: see `Saving`."""
+    from net.backup import etcd_snapshot  # Members use `beside`, and never load it.
+
     yield from ()
     with store.querying() as database:
         return etcd_snapshot.save(database, disk, path)
@@ -106,11 +110,13 @@ def _result(path: str, told: bytes) -> Backup | SavingFailed:
 def save_store(
     source: str,
     path: str,
-    inspect: etcd_snapshot.Inspect | None = None,
+    inspect: "Inspect | None" = None,
     *,
     disk: Disk | None = None,
 ) -> Backup:
     """Save a snapshot of the store file `source` in this process. Raises StoreError and OSError."""
+    from net.backup import etcd_snapshot
+
     disk = disk or RealDisk()
     with disk_errors(source), closing(connection.reader(source, vfs_of(disk))) as database:
         return etcd_snapshot.save(database, disk, path, has_threads=True, inspect=inspect)

@@ -24,6 +24,7 @@ from net.store import connection, files, meta, schema, seal
 from net.store.batch import Identity, Meta, Note, signed
 from net.store.encrypted_disk import vfs_of
 from net.store.errors import StoreError, disk_errors
+from net.store.installing import install as install
 
 BUMP_REVISION = 1_000_000_000
 _REVISION_MAX = (1 << 63) - 1
@@ -83,50 +84,6 @@ def status(path: str, *, disk: Disk | None = None) -> Status:
         term=facts.term,
         sha256=digest,
     )
-
-
-def install(
-    disk: Disk,
-    source: str,
-    directory: str,
-    *,
-    generation: int,
-    member_id: int,
-    vfs: str | None = None,
-    incarnation: int = 0,
-) -> Meta:
-    """Make a received database the given generation, durably; it is not in use yet.
-
-    `source` is the database of a snapshot without its hash: complete, verified and durable. It is
-    renamed. After an error, part of a generation is left, for the caller to delete. Raises
-    StoreError for a file that is not a store.
-    """
-    path = files.state_path(directory, generation)
-    files.sweep(disk, path)
-    disk.rename(source, path)
-    files.sync_parent(disk, path)
-    with disk_errors(path):
-        facts = _renamed(path, member_id, incarnation, vfs)
-    files.make_durable(disk, path)
-    return facts
-
-
-def _renamed(path: str, member_id: int, incarnation: int, vfs: str | None) -> Meta:
-    """Write the new owner's ids into a database."""
-    database = connection.writer(path, vfs=vfs)
-    try:
-        schema.migrate(database)
-        before = meta.read(database)
-        after = meta.rename(before, Identity(before.cluster_id, member_id))
-        if incarnation or meta.INCARNATION_NOTE in after.notes:
-            whose = {meta.INCARNATION_NOTE: meta.hexadecimal(incarnation), meta.ALONE_NOTE: ""}
-            after = meta.annotate(after, whose)
-        database.run("BEGIN IMMEDIATE")
-        meta.write(database, after, before=before)
-        database.run("COMMIT")
-    finally:
-        database.close()
-    return after
 
 
 def restore(

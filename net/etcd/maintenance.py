@@ -28,7 +28,7 @@ from core.model.errors import (
     Failure,
 )
 from core.model.incremental import IncrementalJob
-from net.backup.etcd_buckets import STORAGE_VERSION
+from net.backup.facts import STORAGE_VERSION
 from net.backup.saving import Saving, SavingFailed, beside, here
 from net.disk import Disk, DiskFull, File
 from net.etcd.auth import METHODS as AUTH_METHODS, AuthService

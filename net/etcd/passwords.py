@@ -1,12 +1,10 @@
 """Passwords and their bcrypt hashes, in the form that etcd writes and reads ($2a$).
 
 Each call takes about 60 ms of CPU at the default cost, and releases the interpreter's lock: only
-helper threads make them.
+helper threads make them. They also import bcrypt, which a cluster without users never needs.
 """
 
 from collections.abc import Callable
-
-import bcrypt
 
 from core.model.errors import UNKNOWN, Failure
 from net.event_loop.driver import Job
@@ -51,6 +49,8 @@ class PasswordJobs:
 
 def hash_of(password: str, cost: int) -> bytes | Failure:
     """Return the hash of a new password, with a new salt."""
+    import bcrypt
+
     data = password.encode()
     if len(data) > BYTES_MAX:
         return TOO_LONG
@@ -67,6 +67,8 @@ def decoy(cost: int) -> bytes:
 
 def is_right(password: str, password_hash: bytes) -> bool:
     """Whether a password has this hash. An empty or malformed hash is that of no password."""
+    import bcrypt
+
     try:
         return bcrypt.checkpw(password.encode()[:BYTES_MAX], password_hash)
     except ValueError:

@@ -13,11 +13,11 @@ from attrs import define
 
 from core.model.incremental import Steps
 from core.mvcc.state import State
-from net.backup import snapshot
 from net.disk import Disk, DiskFull, File
 from net.peers.limits import SYNC_BYTES
 from net.store import files
 from net.store.errors import StoreError
+from net.store.installing import install
 from net.store.seal import SECTOR_SIZE, TRAILER_SIZE
 from net.store.store import Store, retire
 
@@ -144,7 +144,7 @@ class Stager:
     def _opened(self, part: Part, generation: int) -> Store:
         disk, directory, vfs = self.disk, self.directory, self.vfs
         part.finish()
-        facts = snapshot.install(
+        facts = install(
             disk,
             part.path,
             directory,

@@ -26,12 +26,12 @@ import trio
 from net.disk import RealDisk
 from net.observe.telemetry import Logger
 from server.cluster.admin_client import Place, ReachError, ask, ask_whole, view_of
+from server.cluster.join_file import joined_of, text_of
 from server.configuration.atomic_files import replace_file
 from server.configuration.clustering import Joined, Joining, KnownMember
 from server.configuration.config import Config
 from server.configuration.dqlite import JOIN
 from server.http.control import CLUSTER_ID_HEADER
-from server.http.documents import listed as as_listed, unlisted
 
 ASK_S_MAX: Final = 12.0
 """A membership change takes up to ten seconds during an election."""
@@ -66,26 +66,6 @@ def remember(data_dir: str, joined: Joined) -> None:
     """Write the cluster's answer to the file `join`, durably. Raises OSError."""
     RealDisk().make_directory(data_dir)
     replace_file(data_dir, JOIN, text_of(joined))
-
-
-def text_of(joined: Joined, **more: str) -> str:
-    """Return the content of the file `join`."""
-    fields = {
-        "clusterID": f"{joined.cluster_id:x}",
-        "memberID": f"{joined.member_id:x}",
-        "members": [as_listed(each) for each in joined.members],
-        **more,
-    }
-    return json.dumps(fields)
-
-
-def joined_of(fields: dict[str, Any]) -> Joined:  # JSON, as it comes
-    """Return what `text_of` was given. Raises KeyError, TypeError, ValueError."""
-    return Joined(
-        int(fields["clusterID"], 16),
-        int(fields["memberID"], 16),
-        tuple(map(unlisted, fields["members"])),
-    )
 
 
 def remembered(data_dir: str) -> Joined | None:

@@ -55,8 +55,13 @@ def owner_of(path: str) -> str | None:
 def is_for_takeover(path: str) -> bool:
     """Whether a directory has data of etcd that Trine has taken over, or will at its next start."""
     is_begun = os.path.exists(os.path.join(path, "format"))
-    has_etcds = os.path.exists(os.path.join(path, "member", "snap", "db"))
-    return has_etcds and (not is_begun or os.path.exists(os.path.join(path, TOOK_OVER)))
+    is_taken = os.path.exists(os.path.join(path, TOOK_OVER))
+    return has_etcd_database(path) and (not is_begun or is_taken)
+
+
+def has_etcd_database(path: str) -> bool:
+    """Whether a directory has etcd's database, taken over or not."""
+    return os.path.exists(os.path.join(path, "member", "snap", "db"))
 
 
 def around(path: str) -> Found | None:

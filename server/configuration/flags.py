@@ -9,7 +9,6 @@ what Trine does.
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Iterable, Mapping
 from typing import Final, Literal
 
@@ -69,6 +68,8 @@ def nearest(name: str, names: Iterable[str]) -> str | None:
     candidates = sorted(names)
     if wanted in candidates:
         return wanted
+    import difflib  # Only a wrong flag needs it.
+
     close = difflib.get_close_matches(wanted, candidates, n=1, cutoff=0.6)
     return close[0] if close else None
 

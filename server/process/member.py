@@ -7,7 +7,6 @@ exit code 1, and the next start recovers. The system below the parts is in
 
 import traceback
 from collections.abc import Callable, Sequence
-from email.utils import parsedate_to_datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -40,7 +39,6 @@ from net.transport.reactor import Reactor
 from net.transport.tls import TlsConfigError
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
-from server.encryption.rotation import Rotation
 from server.http.endpoint import HttpEndpoint
 from server.process.compactor import Compactor
 from server.process.disk_space import has_room
@@ -112,6 +110,8 @@ def cause_of(fault: BaseException) -> str:
 
 def _stamp(ground: Platform) -> str:
     """Return the time in the format of directory names."""
+    from email.utils import parsedate_to_datetime  # Only a member that rejoins needs it.
+
     return parsedate_to_datetime(ground.date()).strftime("%Y%m%dT%H%M%SZ")
 
 
@@ -174,6 +174,8 @@ def _start_rotation(
 ) -> None:
     disk, driver = ground.directory(config).disk, running.opened.driver
     if isinstance(disk, EncryptedDisk):
+        from server.encryption.rotation import Rotation
+
         rotation = Rotation(disk, driver, running.port, log, running.reactor.wake, ground.in_thread)
         nursery.start_soon(rotation.run, config.encryption.reload_ms)
 

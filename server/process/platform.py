@@ -5,14 +5,15 @@ production and the simulator is passed here and nowhere else. `OsPlatform` is th
 """
 
 import gc
+import linecache
 import resource
 import signal
 import socket
 import time
 from collections.abc import Callable, Sequence
-from email.utils import formatdate
 from secrets import randbits
 from typing import Protocol, TypeVar
+from wsgiref.handlers import format_date_time
 
 import trio
 from attrs import evolve, frozen
@@ -31,7 +32,7 @@ from net.transport.sockets import EpollSockets, Sockets
 from net.transport.syncer import HelperJobs, password_thread, threads
 from net.transport.tls import ALPN_CLIENT, ALPN_GRPC, ALPN_HTTP, ServerTls, TlsConfigError
 from server.configuration.config import Config
-from server.encryption.inventory import warn_of_plain_copies
+from server.configuration.data_directories import has_etcd_database
 from server.http.control import listen_control
 from server.process.monitor import Monitor
 from server.process.peering import (
@@ -47,7 +48,6 @@ from server.process.readiness import Readiness
 from server.process.recover import Directory, Opened, open_member
 from server.process.stopping import STOP_SIGNALS
 from server.process.systemd import ServiceManager
-from server.process.takeover import take_over
 
 GRACE_MS = 5_000
 REQUEST_MS = 5_000
@@ -174,10 +174,14 @@ class OsPlatform:
     def open(self, config: Config, node: NodeConfig, metrics: Metrics, log: Logger) -> Opened:
         """Recover the member from its directory, with data of an etcd that ran there before."""
         self._manager.starting(f"reading {config.data_dir}")
-        if self._etcd is None:
+        if self._etcd is None and has_etcd_database(config.data_dir):
+            from server.process.takeover import take_over
+
             disk = self.directory(config).disk
             self._etcd = take_over(config.data_dir, config.journal_dir, log, disk)
         if self._encrypted is not None and self._encrypted.disk.exists(config.data_dir):
+            from server.encryption.inventory import warn_of_plain_copies
+
             warn_of_plain_copies(config.data_dir, log)
         founders = founding(config)
         identity = identity_of(config)
@@ -231,7 +235,7 @@ class OsPlatform:
 
     def date(self) -> str:
         """Return the wall clock's time as HTTP writes it."""
-        return formatdate(usegmt=True)
+        return format_date_time(time.time())
 
     async def attend(self, nursery: trio.Nursery, running: Running, log: Logger) -> None:
         """Handle signals, notify the service manager, and collect garbage while the member runs."""
@@ -311,6 +315,7 @@ async def _each_second(monitor: Monitor | None) -> None:
     keys). So the older generations are never collected: every second the surviving objects are
     frozen (`gc.freeze`); reference counts still free them.
     """
+    linecache.clearcache()  # attrs keeps the source of each method that it made there: 0.7 MiB.
     gc.set_threshold(YOUNG_OBJECTS_MAX, 1_000_000, 1_000_000)
     while True:
         await trio.sleep(1)

@@ -5,7 +5,6 @@ are made in the thread: glibc would keep the memory of lasting ones for that thr
 """
 
 from collections.abc import Callable, Generator, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from operator import itemgetter
 from typing import Final
 
@@ -23,6 +22,8 @@ def read_ahead(chunks: Iterator[list[ChangeRow]]) -> Generator[list[ChangeRow]]:
 
     Close the generator before anything else uses the source of the rows.
     """
+    from concurrent.futures import ThreadPoolExecutor  # A small store starts without it.
+
     with ThreadPoolExecutor(1, thread_name_prefix="trine-rows") as thread:
         coming = thread.submit(_gathered, chunks)
         while rows := coming.result():

@@ -19,7 +19,7 @@ from net.disk import Disk
 from net.journal.scan import SUFFIX
 from net.peers.known_members import NAME as ACQUAINTANCES
 from net.store.encrypted_disk import plain_of
-from server.cluster.joining import joined_of, text_of
+from server.cluster.join_file import joined_of, text_of
 from server.configuration.clustering import Joined
 from server.configuration.dqlite import JOIN
 from server.process.recover import Directory

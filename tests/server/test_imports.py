@@ -4,6 +4,8 @@ import subprocess
 import sys
 
 ON_DEMAND = {"boto3", "botocore", "cryptography", "grpc", "jwt", "pysyncobj", "rich", "setuptools"}
+ON_DEMAND |= {"bcrypt", "concurrent.futures", "difflib", "email", "http.client"}
+ON_DEMAND |= {"net.backup.bbolt", "server.encryption.rotation", "server.process.takeover"}
 
 
 def test_a_plain_member_loads_none_of_them() -> None:
