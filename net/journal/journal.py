@@ -49,6 +49,7 @@ from net.journal.layout import (
     encode_batch,
     encode_header,
     header_chain,
+    padding_bytes,
 )
 from net.journal.log import Log, Place
 from net.journal.reading import packs
@@ -348,7 +349,7 @@ class Journal:
         batch = encode_batch((), self._end, self._chain, self._synced)
         if self._end.offset + len(batch.data) > self._capacity:
             return
-        self._write(self._files[self._end.segment], self._end.offset, batch.data)
+        self._write(self._files[self._end.segment], self._end.offset, batch.data, ())
         self._chain = batch.chain
         self._end = Position(self._end.segment, self._end.offset + len(batch.data))
         self._sealed = self._end
@@ -413,7 +414,7 @@ class Journal:
         if end.offset + len(batch.data) > capacity:
             self._begin_segment(frames)
             return
-        self._write(self._files[end.segment], end.offset, batch.data)
+        self._write(self._files[end.segment], end.offset, batch.data, stored)
         self._enter(frames, batch, end)
 
     def _begin_segment(self, frames: Sequence[Frame]) -> None:
@@ -436,7 +437,7 @@ class Journal:
         start = Position(number, HEADER_BYTES)
         batch = encode_batch(frames, start, header_chain(header), self._synced)
         try:
-            self._write(file, 0, header + batch.data)
+            self._write(file, 0, header + batch.data, frames)
         except OSError:
             file.close()
             self._spares.give_back(number)
@@ -457,15 +458,16 @@ class Journal:
             self._failure = error
             raise
 
-    def _write(self, file: File, offset: int, data: bytes) -> None:
-        """Write a batch. Raises DiskFull only if the next start cannot find it."""
+    def _write(self, file: File, offset: int, data: bytes, frames: Sequence[Frame]) -> None:
+        """Write the batch of these frames. Raises DiskFull only if the next start cannot find it."""
         try:
             try:
                 file.write(offset, data)
             except DiskFull:
-                # A copy-on-write file system can refuse the last bytes, which may be zeros over
-                # zeros.
-                if file.read(offset, len(data)) != data:
+                # A copy-on-write file system can refuse the last bytes. They may be there already,
+                # or be padding, which no checksum covers.
+                size = len(data) - (padding_bytes(len(frames[-1].payload)) if frames else 0)
+                if file.read(offset, size) != data[:size]:
                     raise
         except DiskFull:
             raise

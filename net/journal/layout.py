@@ -298,6 +298,11 @@ def frame_bytes(payload_bytes: int) -> int:
     return (_FRAME_BYTES + payload_bytes + 7) & ~7
 
 
+def padding_bytes(payload_bytes: int) -> int:
+    """Return the number of zeros behind such a payload. Readers ignore them."""
+    return len(_PADS[payload_bytes & 7])
+
+
 class Batch(NamedTuple):
     """A batch that verifies in full and continues the chain."""
 

@@ -1,6 +1,7 @@
 """Segments are prepared before they are needed, and the reserve frees its space."""
 
 import zlib
+from contextlib import suppress
 from random import Random
 
 import pytest
@@ -235,6 +236,24 @@ def test_a_batch_is_not_refused_if_a_full_disk_left_out_only_its_last_zeros() ->
     journal.sync()
     disk.faults = DiskFaults()
     assert open_journal(disk.restart("none"))[1].last_index == 1
+
+
+@pytest.mark.parametrize("payload", [b"a" * 41, b"a" * 41 + bytes(6), b"a" * 48, b"a" * 40 + b"b"])
+def test_a_batch_is_recovered_only_if_accepted_wherever_a_full_disk_cuts_it(payload: bytes) -> None:
+    """It lies over the remains of a refused batch, so the bytes that are left out are no zeros."""
+    accepted, recovered = [], []
+    for room_bytes in range(160):
+        disk = SimDisk(Random(1))
+        journal, _ = open_journal(disk)
+        for room, written in ((500, b"b" * 1_000), (room_bytes, payload)):
+            disk.faults = DiskFaults(capacity_bytes=disk.used_bytes + room, copies_on_write=True)
+            with suppress(DiskFull):
+                journal.append([pack(1, written)])
+        accepted.append(journal.last_index)
+        disk.faults = DiskFaults()
+        recovered.append(open_journal(disk.restart("all"))[1].last_index)
+    assert recovered == accepted
+    assert (accepted[0], accepted[-1]) == (0, 1)
 
 
 def test_erased_keys_stay_erased_and_a_full_disk_gets_no_larger_segments(disk: SimDisk) -> None:
