@@ -7,7 +7,7 @@ import pytest
 
 from core.apply.machine import Applied, LeaseGone, LeaseGranted
 from core.events.effects import Erase
-from core.mvcc.compaction import is_scrubbed
+from core.mvcc.compaction import compact, is_scrubbed
 from core.mvcc.invariants import check
 from core.mvcc.loading import BrokenStateError, Facts, Row, load
 from core.mvcc.state import State
@@ -62,7 +62,9 @@ def random_lines(random: Random) -> Iterator[str]:
             case 4 | 5:
                 yield f"delete {key()}"
             case 6:
-                yield f"txn if then put {key()} 1 ; delete {key()} ; put {key()} 2 else get /a"
+                # etcd lets a put follow a delete of its key only if that range has no end.
+                end = random.choice(["", "\\0"])
+                yield f"txn if then delete {key()} {end} ; put {key()} 2 else get /a"
             case 7:
                 yield f"grant {random.randrange(1, 4)} 60"
             case 8:
@@ -94,6 +96,22 @@ def test_a_stored_state_loads_as_it_was(seed: int) -> None:
     for revision in range(first, state.revision + 1):
         assert loaded.changes.at(revision) == state.changes.at(revision)
     assert loaded.state_hash() == state.state_hash()
+    for each in (loaded, state):
+        compact(each, each.revision)
+    assert loaded.resident_bytes == state.resident_bytes
+
+
+def test_a_key_deleted_and_put_at_the_compact_revision_is_not_freed_twice() -> None:
+    world = Rows()
+    for line in ("put /a 1", r"txn if then delete /a \0 ; put /a 2 else get /a", "put /b 1"):
+        world.run(line)
+    state = world.node.state
+    compact(state, 3)  # The store still has the rows that this frees.
+    loaded, dead = world.reload()
+    assert (dead, loaded.changes.at(3)) == ([1, 2], (state.index.live[b"/a"],))
+    for each in (loaded, state):
+        compact(each, 4)
+    assert loaded.resident_bytes == state.resident_bytes
 
 
 def test_a_missing_revision_is_not_loaded() -> None:
