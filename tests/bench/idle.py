@@ -6,11 +6,13 @@ and bytes written (both as the kernel counts them for the process), and resident
 and bytes of the device are those of the whole machine, so it must be idle otherwise.
 """
 
+import math
 import os
 import shutil
 import tempfile
 import threading
 import time
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -26,6 +28,8 @@ from tests.bench.servers import Kind, Place, Server, etcd, trine
 SETTLED_S = 5.0
 VALUE_BYTES = 700
 KEYS = 100
+COMPACTION_S = 300
+"""kube-apiserver's interval: each time it compacts to the revision of the time before."""
 
 
 @attrs.frozen
@@ -101,15 +105,30 @@ def cluster_of(kind: Kind, size: int, home: Path) -> list[Server]:
 
 def write_at(stub: rpc_pb2_grpc.KVStub, rate: float, ends: threading.Event) -> None:
     """Put `rate` small values a second until `ends` is set."""
-    count, began = 0, time.monotonic()
+    count, began, marked_rev = 0, time.monotonic(), 0
     while not ends.wait(max(0.0, began + count / rate - time.monotonic())):
         key = b"/registry/leases/%d" % (count % KEYS)
-        stub.Put(rpc_pb2.PutRequest(key=key, value=b"%0*d" % (VALUE_BYTES, count)))
+        answer = stub.Put(rpc_pb2.PutRequest(key=key, value=b"%0*d" % (VALUE_BYTES, count)))
         count += 1
+        if count % math.ceil(rate * COMPACTION_S) == 0:
+            if marked_rev:
+                stub.Compact(rpc_pb2.CompactionRequest(revision=marked_rev))
+            marked_rev = answer.header.revision
 
 
-def measure(members: Sequence[Server], seconds: float, writes: float, watches: int) -> None:
-    """Print both rows of a cluster that has just been started."""
+def read_until(stream: Iterator[rpc_pb2.WatchResponse], ends: threading.Event) -> None:
+    """Read a watch, so that no server holds events back for it, until it is cancelled."""
+    try:
+        deque(stream, maxlen=0)
+    except grpc.RpcError:
+        if not ends.is_set():
+            raise
+
+
+def measure(
+    members: Sequence[Server], seconds: float, writes: float, watches: int, rows: int = 1
+) -> None:
+    """Print the rows of a cluster that has just been started: one without clients, `rows` with."""
     name = members[0].name
     channel = grpc.insecure_channel(f"127.0.0.1:{members[0].place.client_port}")
     with channel:
@@ -127,10 +146,12 @@ def measure(members: Sequence[Server], seconds: float, writes: float, watches: i
         streams = [rpc_pb2_grpc.WatchStub(channel).Watch(requests()) for _ in range(watches)]
         for stream in streams:
             next(stream)
+            threading.Thread(target=read_until, args=(stream, ends)).start()
         writer = threading.Thread(target=write_at, args=(keys, writes, ends))
         writer.start()
         time.sleep(SETTLED_S)
-        click.echo(row(f"{name}, with clients", members, seconds))
+        for _ in range(rows):
+            click.echo(row(f"{name}, with clients", members, seconds))
         ends.set()
         writer.join()
         for stream in streams:
@@ -143,7 +164,10 @@ def measure(members: Sequence[Server], seconds: float, writes: float, watches: i
 @click.option("--seconds", default=60.0, help="measured time of a row")
 @click.option("--writes", default=12.0, help="writes a second in the second row")
 @click.option("--watches", default=60, help="watches in the second row")
-def main(peer: str | None, members: int, seconds: float, writes: float, watches: int) -> None:
+@click.option("--rows", default=1, help="rows with clients: they show how memory grows")
+def main(
+    peer: str | None, members: int, seconds: float, writes: float, watches: int, rows: int
+) -> None:
     """Measure what quiet clusters of etcd and Trine cost."""
     home = Path(tempfile.mkdtemp(prefix="trine-bench-"))
     heads = ("wake-ups/s", "MB/min", "device MB/min", "flushes/s", "MiB resident")
@@ -154,7 +178,7 @@ def main(peer: str | None, members: int, seconds: float, writes: float, watches:
             try:
                 for member in cluster:
                     member.start()
-                measure(cluster, seconds, writes, watches)
+                measure(cluster, seconds, writes, watches, rows)
             finally:
                 for member in cluster:
                     member.stop()
