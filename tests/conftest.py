@@ -1,5 +1,6 @@
 """Options of the whole suite: `--slow` adds slow tests; Hypothesis has no time limit."""
 
+import gc
 import os
 
 import pytest
@@ -17,8 +18,17 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """The whole suite runs on up to four cores. Named tests run in one process, or in `-n`."""
-    return 0 if config.option.file_or_dir else min(4, len(os.sched_getaffinity(0)))
+    """The whole suite runs in up to four processes. Named tests run in one, or in `-n`.
+
+    Many tests wait for servers, so there is one process more than there are cores.
+    """
+    return 0 if config.option.file_or_dir else min(4, len(os.sched_getaffinity(0)) + 1)
+
+
+def pytest_collection_finish() -> None:
+    """Keep the collected tests out of garbage collections, of which simulations cause many."""
+    gc.collect()
+    gc.freeze()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
