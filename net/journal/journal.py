@@ -459,7 +459,7 @@ class Journal:
             raise
 
     def _write(self, file: File, offset: int, data: bytes, frames: Sequence[Frame]) -> None:
-        """Write the batch of these frames. Raises DiskFull only if the next start cannot find it."""
+        """Write the frames' batch. Raises DiskFull only if the next start cannot find it."""
         try:
             try:
                 file.write(offset, data)
