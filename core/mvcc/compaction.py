@@ -54,7 +54,7 @@ def scrub_step(state: State, revisions: int = SCRUB_SLICE_REVISIONS) -> list[int
         for number in dead:
             state.subs.pop(number, None)
     if is_last:
-        thin_out(state, target)
+        _thin_out(state, target)
         log.forget_before(target)
         state.scrubbed_revision = target
         return dead
@@ -68,7 +68,7 @@ def scrub_step(state: State, revisions: int = SCRUB_SLICE_REVISIONS) -> list[int
     return dead
 
 
-def thin_out(state: State, revision: int) -> None:
+def _thin_out(state: State, revision: int) -> None:
     """Leave at the compact revision only the last change of each key changed there twice."""
     changes = state.changes.at(revision)
     if len(changes) < 2 or not any(map(_put_number, changes)):

@@ -20,7 +20,6 @@ from core.model.members import BrokenMemberError, from_rows
 from core.model.records import Version, put_version, put_versions, tombstone
 from core.mvcc import superseded
 from core.mvcc.changelog import ChangeLog
-from core.mvcc.compaction import thin_out
 from core.mvcc.state import (
     HASH_MASK,
     NOT_COMPACTED,
@@ -292,7 +291,6 @@ class _Loader:
             raise BrokenStateError(
                 f"rows end at revision {state.changes.last}, the store says {state.revision}"
             )
-        thin_out(state, self._compact)
         dead_keys: list[bytes] = []
         special = map(self._newest.__getitem__, self._special)
         while newest := list(islice(special, _SLICE)):

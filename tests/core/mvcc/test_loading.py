@@ -108,7 +108,7 @@ def test_a_key_deleted_and_put_at_the_compact_revision_is_not_freed_twice() -> N
     state = world.node.state
     compact(state, 3)  # The store still has the rows that this frees.
     loaded, dead = world.reload()
-    assert (dead, loaded.changes.at(3)) == ([1, 2], (state.index.live[b"/a"],))
+    assert dead == [1, 2]
     for each in (loaded, state):
         compact(each, 4)
     assert loaded.resident_bytes == state.resident_bytes
