@@ -288,7 +288,8 @@ class RaftEngine:
 
     def _end_leading(self) -> None:
         self._leader.end()
-        self._election_timer.forget_leader()
+        if not self._replica.leader:  # Else it has just heard its successor.
+            self._election_timer.forget_leader()
         self._election_timer.wait(self._replica.now_ms)
 
     def _propose(self, token: int, payload: bytes) -> None:

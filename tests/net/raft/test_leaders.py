@@ -1,7 +1,7 @@
 """Elections, the length of a leadership, and linearizable reads."""
 
 from net.raft import replicator as raft
-from net.raft.messages import HigherTerm, PreVote, PreVoteResponse, decode, encode
+from net.raft.messages import AppendEntries, HigherTerm, PreVote, PreVoteResponse, decode, encode
 from tests.support.raft_world import RaftWorld
 
 
@@ -56,6 +56,19 @@ def test_a_member_that_comes_back_from_isolation_deposes_no_leader() -> None:
     assert one.is_leader
     assert one.engine is not None
     assert one.engine.role.term == 1
+
+
+def test_a_deposed_leader_supports_no_campaign_against_its_successor() -> None:
+    world = RaftWorld(3)
+    one, *_ = world.members.values()
+    world.elect(one)
+    world.run(300)
+    assert one.engine is not None
+    now_ms, append = world.now_us // 1000, AppendEntries(2, 0, 0, 0, 1, [])
+    one.engine.step(now_ms, [raft.Receive(2, encode(append))])
+    assert one.engine.role == (2, 2, False)
+    out = one.engine.step(now_ms + 1, [raft.Receive(3, encode(PreVote(9, 99, 9)))])
+    assert out.send == []
 
 
 def test_no_member_supports_a_campaign_against_a_leader_that_is_alive() -> None:
