@@ -53,7 +53,7 @@ from net.journal.layout import (
 )
 from net.journal.log import Log, Place
 from net.journal.reading import packs
-from net.journal.recovery import Recovery, recover
+from net.journal.recovery import DECRYPTING, Recovery, recover
 from net.journal.scan import replay
 from net.journal.spares import Spares
 
@@ -318,12 +318,18 @@ class Journal:
 
     def decrypt(self) -> None:
         """Make the journal a plain one, durably. Raises DiskFull; it then stays encrypted."""
+        mark = f"{self._directory}/{DECRYPTING}"
+        self._disk.create(mark).close()
+        self._disk.sync_directory(self._directory)
         keyring, self._keyring = self._keyring, None
         try:
             self._rewrite()
         except DiskFull:
             self._keyring = keyring
+            self._spares.delete_all()
+            self._disk.unlink(mark)
             raise
+        self._disk.unlink(mark)
 
     def prepare_next(self) -> bool:
         """Prepare or recycle a segment by one bounded slice; return whether there is more to do.

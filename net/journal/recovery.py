@@ -6,6 +6,8 @@ reports success. So everything after the last recorded synced end is written aga
 Recognised remains of a torn tail are overwritten with zeros, so that each tear is reported once.
 """
 
+from typing import Final
+
 import attrs
 
 from net.disk import Disk, File
@@ -21,6 +23,9 @@ from net.journal.scan import (
     unsynced_stretches,
 )
 from net.journal.spares import FILLING_SUFFIX, Spares
+
+DECRYPTING: Final = f"decrypting{FILLING_SUFFIX}"
+"""An empty file that says that an unused segment may hold plain text. Older builds delete it."""
 
 
 @attrs.frozen
@@ -62,6 +67,9 @@ def recover(
         for number in found.leftover:
             spares.give_back(number)
         spares.recycle_all()
+        if disk.exists(f"{directory}/{DECRYPTING}"):
+            spares.delete_all()
+            disk.unlink(f"{directory}/{DECRYPTING}")
     except BaseException:
         for file in files.values():
             file.close()
@@ -74,7 +82,7 @@ def recover(
 
 def _remove_unfinished(disk: Disk, directory: str) -> None:
     for name in disk.list_directory(directory):
-        if name.endswith(FILLING_SUFFIX):
+        if name.endswith(FILLING_SUFFIX) and name != DECRYPTING:
             disk.unlink(f"{directory}/{name}")
 
 

@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from core.model.ids import Index
+from net.disk import DiskFull
 from net.encryption.keys import Key, KeyMissing
 from net.journal import Journal, JournalDamaged, Recovered, inspect
 from net.journal.layout import (
@@ -15,7 +16,7 @@ from net.journal.layout import (
     encode_batch,
 )
 from net.journal.scan import segment_path
-from sim.environment.disk import PowerLost, SimDisk
+from sim.environment.disk import DiskFaults, PowerLost, SimDisk
 from sim.fuzzers.journal_model import Witness, Work, content, pack
 from tests.support.encryption import NEW, OLD, OTHER, SECRET, keyring
 from tests.support.journals import DIRECTORY, prepare_all
@@ -52,6 +53,30 @@ def test_no_crash_changes_the_log_or_leaves_plain_text_or_an_old_key(first_seed:
         ]
         assert not left, seed
         witness.check(*opened(disk, NEW))
+
+
+@pytest.mark.parametrize("fault", ["power loss", "full disk"])
+def test_a_decryption_that_failed_leaves_no_plain_text_after_a_start_with_keys(fault: str) -> None:
+    failures = 0
+    for seed in range(150):
+        disk = SimDisk(Random(seed), directories="strict")
+        journal, _ = opened(disk, OLD)
+        journal.append([pack(1, SECRET * (3_000 // len(SECRET)))])
+        journal.sync()
+        if fault == "power loss":
+            disk.faults.power_loss_at = disk.operations + 1 + seed % 15
+        else:
+            disk.faults.capacity_bytes = disk.used_bytes + 4_096 + 20 * seed
+            disk.faults.copies_on_write = seed % 2 == 0
+        try:
+            journal.decrypt()
+        except (PowerLost, DiskFull):
+            failures += 1
+        disk = disk.restart("subset" if fault == "power loss" else "all")
+        disk.faults = DiskFaults()
+        assert opened(disk, OLD)[1].last_index == 1
+        assert SECRET not in stored(disk), seed
+    assert failures > 50
 
 
 @pytest.mark.parametrize("keys", [(), (OTHER,)])
