@@ -8,11 +8,13 @@ written.
 
 import os.path
 import re
+from contextlib import closing
 
 from net.disk import Disk
 
 _NAME = re.compile(r"state-([1-9][0-9]{0,17})\.db(-e?wal|-shm|-journal|-kept)?")
 ENCRYPTED_WAL = "-ewal"
+_SLICE_BYTES = 1 << 20
 _COMPANIONS = ("", "-wal", ENCRYPTED_WAL, "-shm", "-journal", "-kept")
 
 
@@ -67,6 +69,14 @@ def sync(disk: Disk, path: str) -> None:
         file.datasync()
     finally:
         file.close()
+
+
+def write_again(disk: Disk, path: str) -> None:
+    """Make the readable bytes of a file durable, also after a sync that failed. Raises DiskFull."""
+    with closing(disk.open(path)) as file:
+        for offset in range(0, file.size_bytes(), _SLICE_BYTES):
+            file.write(offset, file.read(offset, _SLICE_BYTES))
+        file.datasync()
 
 
 def sync_parent(disk: Disk, path: str) -> None:

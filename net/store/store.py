@@ -32,6 +32,7 @@ from net.store import change_rows, connection, content, files, meta, moved, sche
 from net.store.batch import AuthRow, Batch, ChangeRow, Identity, Meta, signed
 from net.store.connection import Database
 from net.store.content import StateFaults
+from net.store.encrypted_disk import plain_of
 from net.store.encrypted_file import plain_bytes
 from net.store.errors import StoreClosed, StoreError, StoreHeld, disk_errors, unless_closed
 from net.store.wal import Frames, Hold
@@ -473,11 +474,14 @@ class Store:
         """Move the WAL from before the start into the database file, durably.
 
         After a failed sync, bytes can be readable and never become durable, whatever a later sync
-        reports: only bytes that are written again are safe. A reader of another process or a full
-        disk may prevent it now; then a later checkpoint does it.
+        reports: only bytes that are written again are safe. That holds for the WAL too, which must
+        complete a checkpoint that a power loss interrupts. A reader of another process or a full
+        disk may prevent the checkpoint now; then a later one does it.
         """
         self._found_wal = self.wal_bytes() > 0
         if self._found_wal:
+            with suppress(DiskFull):
+                files.write_again(plain_of(self._disk), self._wal)
             with suppress(DiskFull):
                 self.checkpoint(truncate=True)
 

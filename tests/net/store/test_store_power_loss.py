@@ -184,6 +184,25 @@ def test_only_whole_batches_go_and_only_off_the_end(
         assert lost > 0, "the harness never took anything: it proves nothing"
 
 
+def test_a_wal_whose_sync_failed_is_not_needed_to_finish_its_own_checkpoint() -> None:
+    """The next start reads it from the page cache, and loses power while it moves the pages."""
+    for seed in range(60):
+        world = _World(seed, "strict")
+        store = world.start()
+        for _ in range(6):
+            world.write(store)
+        world.disk.faults.next_error = "sync"
+        with pytest.raises(OSError, match="sync error"):
+            store.durable_applied()
+        world.lose_power("all")
+        world.durable = 0
+        world.disk.faults.power_loss_at = world.disk.operations + 1 + seed
+        with suppress(PowerLost, OSError, apsw.Error):
+            world.start()
+        world.lose_power("subset")
+        world.end()
+
+
 @pytest.mark.parametrize("directories", ["strict", "ordered"])
 def test_a_created_store_survives_a_power_loss(directories: Directories) -> None:
     """The power fails right after the creation."""
