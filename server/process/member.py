@@ -156,17 +156,31 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
         code = EXIT_OK
     except* (OSError, JournalFailed, StoreError) as errors:
         for error in errors.exceptions:
-            log.fatal("I/O error, shutting down; all acknowledged writes had reached the disk: "
-                      "check the disk, then restart",
-                      error=str(error), cause=str(error.__cause__ or ""))  # fmt: skip
+            _report_io_error(error, log)
     finally:
         port.close()
         reactor.close()
-        # After an error write nothing more: the state in memory may be wrong.
-        if code == EXIT_OK:
-            opened.close()
-            log.info("stopped")
+    # After an error write nothing more: the state in memory may be wrong.
+    if code == EXIT_OK:
+        code = _close(opened, log)
     return back[0] if back and code == EXIT_OK else code
+
+
+def _close(opened: Opened, log: Logger) -> int:
+    """Write what is left, and close the files; return the exit code."""
+    try:
+        opened.close()
+    except (OSError, JournalFailed, StoreError) as error:
+        _report_io_error(error, log)
+        return EXIT_FAILED
+    log.info("stopped")
+    return EXIT_OK
+
+
+def _report_io_error(error: BaseException, log: Logger) -> None:
+    log.fatal("I/O error, shutting down; all acknowledged writes had reached the disk: "
+              "check the disk, then restart",
+              error=str(error), cause=str(error.__cause__ or ""))  # fmt: skip
 
 
 def _start_rotation(

@@ -1,8 +1,8 @@
-"""A member with a bug; arguments: `hasty` or `failing`, then those of `trine`.
+"""A member with a bug; arguments: `hasty`, `failing` or `failing_last`, then those of `trine`.
 
 The bug is put in before the shipped command line begins. A `hasty` member answers before it writes:
 each batch counts as durable at once and is written some turns later; a kill in between loses it.
-The disk of a `failing` one stops syncing after a while.
+The disk of a `failing` one stops syncing after a while; that of `failing_last` when it stops.
 """
 
 import errno
@@ -13,15 +13,16 @@ from collections.abc import Sequence
 from net.disk import RealFile
 from net.event_loop.driver import Driver, DriverInput, Io
 from net.raft import replicator as raft
+from server.process.recover import Opened
 
 LATE_MS = 30
 SYNCS = 200
 
 
-def fail() -> None:
+def fail(syncs: int = SYNCS) -> None:
     """Let every sync of a file fail, after the first few."""
     datasync = RealFile.datasync
-    left = [SYNCS]
+    left = [syncs]
 
     def failing(self: RealFile) -> None:
         left[0] -= 1
@@ -30,6 +31,17 @@ def fail() -> None:
         datasync(self)
 
     RealFile.datasync = failing  # type: ignore[method-assign]  # what is wrong
+
+
+def fail_last() -> None:
+    """Let the syncs of a stop fail."""
+    close = Opened.close
+
+    def failing(self: Opened) -> None:
+        fail(0)
+        close(self)
+
+    Opened.close = failing  # type: ignore[method-assign]  # what is wrong
 
 
 def hasten() -> None:
@@ -57,5 +69,5 @@ def hasten() -> None:
 if __name__ == "__main__":
     from server.main import main
 
-    {"hasty": hasten, "failing": fail}[sys.argv.pop(1)]()
+    {"hasty": hasten, "failing": fail, "failing_last": fail_last}[sys.argv.pop(1)]()
     main()

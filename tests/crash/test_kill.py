@@ -15,6 +15,10 @@ from tests.support.members import Member, NotReadyError, running, trine
 
 KILLS_PER_DIRECTORY = 25
 LIVES_MAX = 200
+IO_ERROR = (
+    "I/O error, shutting down; all acknowledged writes had reached the disk: check the disk, "
+    "then restart"
+)
 
 
 def killed(member: Member, seed: int, kills: int, *, checks: int = 0) -> Promises:
@@ -77,12 +81,16 @@ def test_a_failed_sync_ends_the_member_with_a_sentence_and_loses_nothing(tmp_pat
     assert member.wait_ended() == 1
     load.stop()
     # The journal's sync and the filling of the reserve may both be under way.
-    lines = member.log_lines(
-        "I/O error, shutting down; all acknowledged writes had reached the disk: check the disk, "
-        "then restart"
-    )
+    lines = member.log_lines(IO_ERROR)
     assert lines
     assert all("the disk is gone" in str(line["error"]) for line in lines)
     assert promises.acknowledged
     with running(trine(directory)) as again:
         verify(again.endpoint, promises)
+
+
+def test_a_failed_sync_of_a_stop_is_not_reported_as_a_failed_start(tmp_path: Path) -> None:
+    member = planted("failing_last", tmp_path / "data")
+    member.start()
+    assert member.stop() == 1
+    assert (len(member.log_lines(IO_ERROR)), member.log_lines("cannot start")) == (1, [])
