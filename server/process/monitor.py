@@ -19,6 +19,7 @@ from server.configuration.memory import memory_use
 from server.doctor.history import SAMPLE_S
 from server.doctor.vitals import Instruments
 from server.http.endpoint import HttpEndpoint
+from server.process.huge_pages import HugePages
 from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
 from server.process.peering import LogRoster, first_contacts
@@ -48,6 +49,7 @@ class Monitor:
         self._free_bytes = partial(free_bytes, where, log)
         self._instruments = Instruments(opened.driver, config, self._free_bytes)
         self._memory = LowMemory(log)
+        self._pages = HugePages()
         watch = config.storage_watch
         self._storage = None if watch is None else LowStorage(watch, endpoint.port, stop, log)
         self._ticks = 0
@@ -62,7 +64,9 @@ class Monitor:
         is_sample_due = not self._ticks % SAMPLE_S
         if is_sample_due:
             self._instruments.history.add(self._instruments.sample())
-        applied_index = self._opened.driver.node.state.applied_index
+        state = self._opened.driver.node.state
+        self._pages.tick(state.change_count)
+        applied_index = state.applied_index
         if is_sample_due or applied_index != self._applied_index:
             self._applied_index = applied_index
             self._memory.check(memory_use())
