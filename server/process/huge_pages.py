@@ -49,7 +49,7 @@ class HugePages:
             self._thread.start()
 
     def follow(self) -> None:
-        """Pass over the heap if it is large and has grown. Blocks for 1 to 3 s a new GiB."""
+        """Pass over the heap if it is large and has grown. Blocks meanwhile."""
         try:
             small_bytes, huge_bytes = heap_bytes()
             is_large = small_bytes + huge_bytes >= HEAP_BYTES_MIN
@@ -86,7 +86,7 @@ def _collapse() -> None:
     for stretches in _mappings():
         present = ctypes.create_string_buffer(len(stretches) * pages)
         if libc.mincore(stretches.start, len(stretches) * _HUGE_BYTES, present):
-            continue  # A part of it was unmapped meanwhile.
+            continue  # A part of it was unmapped meanwhile, or a filter forbids the call.
         flags = present.raw
         for number, address in enumerate(stretches):
             if flags.count(0, number * pages, (number + 1) * pages) <= _ABSENT_PAGES_MAX:

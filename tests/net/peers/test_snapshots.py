@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from core.model.operations import Put
-from net.backup import snapshot
 from net.disk import DiskFull
+from net.peers import staging
 from net.peers.limits import BACKUP_KEPT_MS, PACE_MS
 from net.peers.staging import Part
 from net.peers.stream import Chunk, Outgoing
@@ -160,7 +160,7 @@ def test_a_disk_without_room_keeps_nothing_of_a_snapshot_and_gets_it_later(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch, what: str
 ) -> None:
     _, away = lagging(world)
-    owner = snapshot if what == "install" else Part
+    owner = staging if what == "install" else Part
     done = getattr(owner, what)
     full = [DiskFull("m")]
 
