@@ -18,11 +18,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """The whole suite runs in up to four processes. Named tests run in one, or in `-n`.
-
-    Many tests wait for servers, so there is one process more than there are cores.
-    """
-    return 0 if config.option.file_or_dir else min(4, len(os.sched_getaffinity(0)) + 1)
+    """The whole suite runs on up to four cores. Named tests run in one process, or in `-n`."""
+    return 0 if config.option.file_or_dir else min(4, len(os.sched_getaffinity(0)))
 
 
 def pytest_collection_finish() -> None:
