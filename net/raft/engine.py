@@ -288,7 +288,7 @@ class RaftEngine:
 
     def _end_leading(self) -> None:
         self._leader.end()
-        if not self._replica.leader:  # Else it has just heard its successor.
+        if not self._replica.leader:  # A known leader has just sent AppendEntries.
             self._election_timer.forget_leader()
         self._election_timer.wait(self._replica.now_ms)
 

@@ -15,6 +15,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from net.observe.telemetry import SILENT, Logger
+
 HEAP_BYTES_MIN: Final = 96 << 20
 """A smaller heap stays as it is."""
 GROWTH_BYTES_MIN: Final = 16 << 20
@@ -25,15 +27,16 @@ CHANGES_MIN: Final = 10_000
 _SETTINGS: Final = Path("/sys/kernel/mm/transparent_hugepage")
 _HUGE_BYTES: Final = 2 << 20
 _ABSENT_PAGES_MAX: Final = 16
-"""Of one huge page. Python never touches the first and last pages of an arena."""
+"""How many of 512 small pages may be absent: Python leaves the edges of its arenas untouched."""
 _MADV_COLLAPSE: Final = 25
 
 
 class HugePages:
     """Passes over the heap whenever it has grown."""
 
-    def __init__(self, settings: Path = _SETTINGS) -> None:
-        self._is_wanted = is_left_to_processes(settings)
+    def __init__(self, log: Logger = SILENT) -> None:
+        self._log = log
+        self._is_wanted = is_left_to_processes()
         self._change_count = 0
         self._left_bytes = 0
         """Bytes in small pages after the last pass, or fewer if they were freed since."""
@@ -45,10 +48,10 @@ class HugePages:
             return
         if self._thread is None or not self._thread.is_alive():
             self._change_count = change_count
-            self._thread = threading.Thread(target=self.follow, name="trine-pages", daemon=True)
+            self._thread = threading.Thread(target=self._follow, name="trine-pages", daemon=True)
             self._thread.start()
 
-    def follow(self) -> None:
+    def _follow(self) -> None:
         """Pass over the heap if it is large and has grown. Blocks meanwhile."""
         try:
             small_bytes, huge_bytes = heap_bytes()
@@ -58,8 +61,8 @@ class HugePages:
                 self._left_bytes, _ = heap_bytes()
             else:
                 self._left_bytes = min(self._left_bytes, small_bytes)
-        except OSError:
-            return  # As without /proc, or without a free descriptor: the pages stay small.
+        except OSError as error:
+            self._log.debug("cannot read the memory map; the pages stay small", error=str(error))
 
 
 def is_left_to_processes(settings: Path = _SETTINGS) -> bool:
@@ -93,7 +96,8 @@ def _collapse() -> None:
                 began = time.thread_time()
                 # A failure only leaves the pages small.
                 libc.madvise(address, _HUGE_BYTES, _MADV_COLLAPSE)
-                # The event loop cannot use these bytes meanwhile: leave it at least as much time.
+                # A collapse blocks the event loop if it touches these pages. Pausing for as long
+                # as the call took limits that to half of the time.
                 time.sleep(time.thread_time() - began)
 
 

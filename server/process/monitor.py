@@ -49,7 +49,7 @@ class Monitor:
         self._free_bytes = partial(free_bytes, where, log)
         self._instruments = Instruments(opened.driver, config, self._free_bytes)
         self._memory = LowMemory(log)
-        self._pages = HugePages()
+        self._pages = HugePages(log)
         watch = config.storage_watch
         self._storage = None if watch is None else LowStorage(watch, endpoint.port, stop, log)
         self._ticks = 0

@@ -153,7 +153,7 @@ class Conduct:
             if given.peer == self._role.leader and given.peer not in self.linked:
                 self._heard_ms = self._patient_ms = _NEVER_MS
         elif isinstance(given, raft.PersistRefused | raft.DiskRoom):
-            # The only voter begins to hold nothing, but goes on with what it held before.
+            # A sole voter keeps entries in memory only if it did before the others were removed.
             holds = self.is_held or not self._is_alone
             self.is_held = holds and not getattr(given, "writes", False)
             self._moved_ms, self._refused_ms, self._was_held = self._now_ms, self._now_ms, True
