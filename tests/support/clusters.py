@@ -10,8 +10,9 @@ from pathlib import Path
 from attrs import define, field
 
 from jepsen.environment.ports import free_ports
-from tests.support.members import Member, trine
+from tests.support.members import CHECKOUT, Member, trine
 
+SERVING = "ready to serve client requests"
 PATIENCE_S = 60.0
 LOOK_S = 0.05
 QUICK = ("--quota-backend-bytes=200000000",)
@@ -60,9 +61,23 @@ class Cluster:
         return cluster
 
     def start(self) -> None:
-        """Start all members, and wait for a leader."""
-        for member in self.members:
+        """Start all members, and wait for a leader.
+
+        Members of an older release start first: a majority that is founded without them upgrades
+        the cluster, and then refuses them.
+        """
+        older = [member for member in self.members if member.checkout != CHECKOUT]
+        served = [len(member.log_lines(SERVING)) for member in older]
+        for member in older:
             member.start(wait=False)
+        until = time.monotonic() + PATIENCE_S
+        for member, before in zip(older, served, strict=True):
+            while member.is_running() and len(member.log_lines(SERVING)) == before:
+                assert time.monotonic() < until, f"{member.name} does not serve"
+                time.sleep(LOOK_S)
+        for member in self.members:
+            if member not in older:
+                member.start(wait=False)
         for member in self.members:
             member.wait_ready()
         self.leader()
