@@ -1,4 +1,4 @@
-"""Options of the whole suite: `--slow` adds slow tests; Hypothesis has no time limit."""
+"""Options of the whole suite: `--full` and `--slow` add tests; Hypothesis has no time limit."""
 
 import gc
 import os
@@ -14,6 +14,7 @@ settings.load_profile("any machine")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write golden scripts as observed")
+    parser.addoption("--full", action="store_true", help="run all tests of CI, not the quick ones")
     parser.addoption("--slow", action="store_true", help="run the minutes-long tests too")
 
 
@@ -31,6 +32,9 @@ def pytest_collection_finish() -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if config.getoption("--slow"):
         return
+    if not config.getoption("--full") and not config.option.file_or_dir:
+        config.hook.pytest_deselected(items=[i for i in items if i.get_closest_marker("full")])
+        items[:] = [item for item in items if not item.get_closest_marker("full")]
     skip = pytest.mark.skip(reason="minutes long: run with --slow")
     for item in items:
         if "slow" in item.keywords:
