@@ -1,4 +1,4 @@
-"""The sources of the released build, from the repository's own history.
+"""The sources of an earlier release, from the repository's own history.
 
 The repository is only read. If its history lacks the commit, the error says what to do.
 """
@@ -8,16 +8,18 @@ from pathlib import Path
 
 from tests.support.sources import CHECKOUT
 
-RELEASED = "f827e0a"
-"""The commit of the released build, with which every later build has to be compatible."""
+COMMITS = {"0.1.0": "f827e0a", "0.1.1": "17d688f"}
+"""The commit of each earlier release, oldest first. Later builds stay compatible with all."""
+FIRST, PREVIOUS = next(iter(COMMITS)), list(COMMITS)[-1]
 
 
 class AbsentError(Exception):
     """The history is too short; the message says what to do."""
 
 
-def lay_out(directory: Path, commit: str = RELEASED) -> Path:
-    """Write all files of a commit into a directory and return it. Raises AbsentError."""
+def lay_out(directory: Path, release: str = FIRST) -> Path:
+    """Write all files of a release into a directory and return it. Raises AbsentError."""
+    commit = COMMITS[release]
     git = ["git", "-C", str(CHECKOUT)]
     known = subprocess.run(
         [*git, "cat-file", "-e", f"{commit}^{{commit}}"], capture_output=True, check=False

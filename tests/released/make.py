@@ -3,7 +3,7 @@
     python -m tests.released.make CHECKOUT [DIRECTORY]
 
 CHECKOUT is a checkout of that build (`git worktree add /tmp/released f827e0a`), DIRECTORY is where
-its files go, by default `tests/released/f827e0a`. It takes a few seconds.
+its files go, by default `tests/released/0.1.0`. It takes a few seconds.
 
 What later builds must read is what the build that wrote the data reads in a copy of it.
 """
@@ -19,7 +19,7 @@ from pathlib import Path
 
 from jepsen.nemesis.admin_requests import ask, wait_until
 from net.pb import rpc_pb2 as pb
-from tests.released.checkout import RELEASED
+from tests.released.checkout import FIRST
 from tests.released.kinds import (
     BEHIND,
     CLUSTER,
@@ -182,8 +182,7 @@ def opened(kind: Kind, directory: Path, checkout: Path, hashed: object = None) -
 
 def make(checkout: Path, directory: Path) -> None:
     """Write and pack all kinds; existing files are replaced."""
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir(parents=True)
+    directory.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as place:
         maker, expected = Maker(checkout.resolve(), Path(place)), dict[str, Observed]()
         for kind in KINDS:
@@ -202,4 +201,4 @@ def make(checkout: Path, directory: Path) -> None:
 if __name__ == "__main__":
     if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
-    make(Path(sys.argv[1]), Path(sys.argv[2]) if len(sys.argv) == 3 else HERE / RELEASED)
+    make(Path(sys.argv[1]), Path(sys.argv[2]) if len(sys.argv) == 3 else HERE / FIRST)

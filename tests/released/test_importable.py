@@ -1,27 +1,26 @@
-"""Every module and every public name of the first release can still be imported."""
+"""Every module and every public name of the earlier releases can still be imported."""
 
 import subprocess
 import sys
 from importlib import import_module
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from core.old_paths import MODULES
 from jepsen.workloads.witness import WitnessedRevisions
-
-RELEASED = dict(
-    line.split(":") for line in (Path(__file__).parent / "importable.txt").read_text().splitlines()
-)
-"""The public names of each module."""
+from tests.released.checkout import COMMITS
+from tests.released.names import IMPORTABLE, read
 
 
-@pytest.mark.parametrize("path", RELEASED)
-def test_a_released_module_has_its_names(path: str) -> None:
-    module = import_module(path)
-    assert [name for name in RELEASED[path].split() if not hasattr(module, name)] == []
-    assert module is import_module(MODULES.get(path, path))
+@pytest.mark.parametrize("release", COMMITS)
+def test_the_modules_of_a_release_have_their_names(release: str) -> None:
+    missing = []
+    for path, names in read(release, IMPORTABLE):
+        module = import_module(path)
+        assert module is import_module(MODULES.get(path, path))
+        missing += [f"{path}.{name}" for name in names.split() if not hasattr(module, name)]
+    assert missing == []
 
 
 def test_a_module_that_moved_knows_its_new_path_alone() -> None:

@@ -1,8 +1,7 @@
-"""A program that uses the functions and classes of the first release can go on to do so.
+"""A program that uses the functions and classes of an earlier release can go on to do so.
 
-`signatures.txt` has a line for each: its module, name and parameters (`=`: with a default), then
-the attributes and methods of a class. Fields that classes got since between older ones are
-`kw_only`, so that the positions of the older ones stay.
+`names.py` describes the manifests. Fields that classes got since between older ones are `kw_only`,
+so that the positions of the older ones stay.
 """
 
 import re
@@ -13,19 +12,14 @@ from dis import get_instructions
 from importlib import import_module
 from inspect import Parameter, signature
 from operator import attrgetter
-from pathlib import Path
 from types import FunctionType
 from typing import Any, Final, NewType
 
 import pytest
 
 from core.old_paths import MODULES, NAMES
-
-RELEASED: Final[dict[str, list[str]]] = {}
-"""The lines of each module."""
-for _line in (Path(__file__).parent / "signatures.txt").read_text().splitlines():
-    _path, _, _rest = _line.partition(": ")
-    RELEASED.setdefault(_path, []).append(_rest)
+from tests.released.checkout import COMMITS, FIRST
+from tests.released.names import SIGNATURES, read
 
 _HASH = "a hash goes by revision, as etcd's, and not by key: there is no next key and no sum so far"
 _FLOOD = "a client that floods a connection is slowed down; its connection is not closed"
@@ -55,10 +49,12 @@ GONE: Final = {
 """For each module: what cannot be used as before, and why."""
 
 
-@pytest.mark.parametrize("path", RELEASED)
-def test_what_a_released_module_offers_can_be_used_as_before(path: str) -> None:
-    found = {each for line in RELEASED[path] for each in misfits(path, line)}
-    assert found == set(GONE.get(path, ()))
+@pytest.mark.parametrize("release", COMMITS)
+def test_what_a_release_offers_can_be_used_as_before(release: str) -> None:
+    lines = read(release, SIGNATURES)
+    found = {(path, each) for path, line in lines for each in misfits(path, line)}
+    gone = {(path, each) for path in GONE for each in GONE[path] if release == FIRST}
+    assert found == gone
 
 
 def test_a_renamed_keyword_keeps_its_old_name() -> None:
@@ -133,6 +129,7 @@ def unfit(released: str, function: Any, renamed: dict[str, str]) -> Iterator[str
     now = signature(function).parameters
     positions = [name for name, each in now.items() if each.kind is not Parameter.KEYWORD_ONLY]
     before = [each.rstrip("=") for each in released.strip("()").split(",") if each]
+    has_default = [each.endswith("=") for each in released.strip("()").split(",")]
     names = [renamed.get(each, each).lstrip("/") for each in before]
     may_be_positional = True
     for position, name in enumerate(names):
@@ -144,6 +141,8 @@ def unfit(released: str, function: Any, renamed: dict[str, str]) -> Iterator[str
             yield before[position]
         elif may_be_positional and positions[position : position + 1] != [name]:
             yield f"{name} is no longer at position {position}"
+        elif has_default[position] and now[name].default is Parameter.empty:
+            yield f"{name} has lost its default"
     for name, each in now.items():
         is_needed = each.default is Parameter.empty and "VAR" not in each.kind.name
         if is_needed and name not in names:

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from jepsen.nemesis.corrupt import used_bytes
-from tests.released.checkout import RELEASED, AbsentError, lay_out
+from tests.released.checkout import FIRST, AbsentError, lay_out
 from tests.released.kinds import BEHIND, KINDS, SNAPSHOT, STOPPED, Kind
 from tests.released.make import EXPECTED, HERE, make, opened
 from tests.released.observing import Observed
@@ -21,7 +21,7 @@ from tests.released.packing import unpack
 from tests.support.command import trine
 from tests.support.members import CHECKOUT
 
-DATA = HERE / RELEASED
+DATA = HERE / FIRST
 HASHES = {3929374080: 3971385215, 3816185805: 1769253653}
 """HashKV of the released build, and etcd's for the same data, which Trine answers now."""
 
