@@ -17,6 +17,7 @@ import click
 
 from net.disk import keep_private, no_permission
 from net.native.twins import obstacle
+from net.observe.escaping import escaped
 from server.configuration.settings import ALL_FLAGS
 from server.guards import refusal
 from server.process.stopping import end_at_signals
@@ -89,7 +90,7 @@ class _Commands(click.Group):
             if isinstance(fault, PermissionError) and os.path.exists(fault.filename):
                 fault = no_permission(fault.filename)
             name = f"trine {ctx.invoked_subcommand}"
-            click.echo(f"{name}: {fault.filename}: {fault.strerror}.", err=True)
+            click.echo(escaped(f"{name}: {fault.filename}: {fault.strerror}."), err=True)
             sys.exit(EXIT_FAILED)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -23,6 +23,8 @@ from typing import Final, Literal
 
 import attrs
 
+from net.observe.escaping import escaped_json
+
 DEBUG: Final = 10
 INFO: Final = 20
 WARN: Final = 30
@@ -181,10 +183,11 @@ def _short(filename: str) -> str:
 def _json(value: object, *, spaced: bool = False) -> str:
     separators = (", ", ": ") if spaced else (",", ":")
     try:
-        return json.dumps(value, ensure_ascii=False, separators=separators, default=_plain)
+        text = json.dumps(value, ensure_ascii=False, separators=separators, default=_plain)
     except (TypeError, ValueError, RecursionError):
         # A key that is not text, or a cycle: write the line in another form rather than lose it.
-        return json.dumps({"msg": repr(value)}, ensure_ascii=False)
+        text = json.dumps({"msg": repr(value)}, ensure_ascii=False)
+    return escaped_json(text)
 
 
 def _plain(value: object) -> object:

@@ -24,7 +24,7 @@ from server.backups.catalogue import BackupFile, backups_among, expired
 from server.backups.destination import Destination, open_destination
 from server.backups.errors import BackupError, reason_of
 from server.cli.keys import disk_of
-from server.cli.output import json_text, progress, table, tell
+from server.cli.output import json_text, progress, say, table, tell
 from server.configuration.arguments import ConfigFileError, Setting
 from server.configuration.atomic_files import sync_directory
 from server.configuration.backups import S3_FLAGS, read_location, read_retention
@@ -94,7 +94,7 @@ def verify(names: Sequence[str], **flags: str | None) -> None:
                     _verified_copy(destination, each, scratch, disk)
             except (BackupError, OSError) as fault:
                 has_failed = True
-                click.echo(f"FAILED  {each.name}: {reason_of(fault)}")
+                say(f"FAILED  {each.name}: {reason_of(fault)}")
             else:
                 click.echo(f"ok      {each.name}: restores to revision {each.revision}")
     sys.exit(int(has_failed))

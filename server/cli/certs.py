@@ -9,6 +9,7 @@ from contextlib import contextmanager
 
 import click
 
+from net.observe.escaping import escaped
 from net.store.errors import StoreError
 from server.cli.control_requests import (
     data_dir_option,
@@ -130,7 +131,7 @@ def client(name: str, out: str, ttl_s: int, data_dir: str) -> None:
             target.write(key_file, private_text(key))
         target.write(certificate, answer["certificate"])
     ca, crt, secret = (shlex.quote(target.path(each)) for each in ("ca.crt", certificate, key_file))
-    urls = shlex.quote(",".join(cluster["clientURLs"]))
+    urls = shlex.quote(escaped(",".join(cluster["clientURLs"])))
     click.echo(
         f"{'Renewed' if renews else 'Made'} the certificate of {name}; it lasts until "
         f"{time_text(answer['expires'])}.\nFor kube-apiserver:\n"

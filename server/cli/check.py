@@ -29,7 +29,7 @@ from net.store.encrypted_file import BlockDamaged
 from net.store.errors import StoreError
 from server.cli.k8s_dqlite import readable
 from server.cli.keys import given_disk, key_options
-from server.cli.output import Advance, json_text, progress, tell
+from server.cli.output import Advance, json_text, progress, say, tell
 from server.process.recover import state_faults
 
 JOURNAL_DIRECTORY: Final = "journal"
@@ -92,7 +92,7 @@ def check(path: str, wal_dir: str | None, write_out: str) -> None:
         click.echo(json_text({"path": path, "isWhole": not damage, "found": rows}))
     else:
         for one in found:
-            click.echo(f"{'DAMAGE' if one.is_damage else 'ok':<7} {one.part}: {one.what}")
+            say(f"{'DAMAGE' if one.is_damage else 'ok':<7} {one.part}: {one.what}")
         click.echo(f"{path} is {'damaged' if damage else 'whole'}.")
     sys.exit(1 if damage else 0)
 

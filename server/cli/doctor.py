@@ -7,6 +7,7 @@ from typing import Final
 import attrs
 import click
 
+from net.observe.escaping import escaped
 from server.cli.client import Access, CallError, access_of, access_options
 from server.cli.examining import Answers, examine, examine_all, waiting
 from server.cli.output import json_text, table
@@ -51,7 +52,7 @@ def doctor(
         )
     elif write_out == "simple":
         for each in findings:
-            click.echo(f"{each.severity}: {each.problem} {each.remedy}")
+            click.echo(escaped(f"{each.severity}: {each.problem} {each.remedy}"))
     else:
         click.echo("\n\n".join(_paragraphs(facts, findings)))
     sys.exit(0 if verdict(findings) == "healthy" else 1)
@@ -105,15 +106,15 @@ def _endpoint_findings(answers: Answers) -> Iterator[Finding]:
 
 def _paragraphs(facts: Facts | None, findings: Sequence[Finding]) -> Iterator[str]:
     first = "No member could be examined" if facts is None else headline(findings)
-    yield click.style(f"{first}.", fg=_COLOURS[verdict(findings)], bold=True)
+    yield click.style(f"{escaped(first)}.", fg=_COLOURS[verdict(findings)], bold=True)
     for each in findings:
         severity = click.style(f"{each.severity.upper():<9}", fg=_COLOURS[each.severity])
-        yield f"{severity}{each.problem}\n{'':<9}{each.remedy}"
+        yield f"{severity}{escaped(each.problem)}\n{'':<9}{escaped(each.remedy)}"
     if facts is None:
         return
     lines = [f"{'Cluster':<16}{facts.cluster} (seen from {facts.label_of(facts.examiner)})"]
     lines += [f"{each.title:<16}{each.value} ({each.detail})" for each in tables.figures(facts)]
-    yield "\n".join(lines)
+    yield "\n".join(map(escaped, lines))
     rows = [tables.member_row(facts, each) for each in facts.members]
     yield table(list(tables.MEMBER_COLUMNS), rows)
     if parts := tables.usage_parts(facts):

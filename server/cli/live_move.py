@@ -14,8 +14,6 @@ from contextlib import closing
 from functools import partial
 from typing import Final, Generic, TypeVar
 
-import click
-
 from core.mvcc.loading import BrokenStateError
 from net.backup import etcd_snapshot
 from net.backup.snapshot import meta_of, write_store
@@ -27,6 +25,7 @@ from net.store.batch import Identity, Meta
 from net.store.files import state_path
 from server.cli.client import Access, CallError, reachable
 from server.cli.move_sources.running import Change, Running
+from server.cli.output import tell
 from server.cli.running_etcd import MoveError, fence, unfence
 from server.process.moving_in import Move, Target
 from server.process.source_service import Service, ServiceError, Unit
@@ -252,4 +251,4 @@ def _patiently(ask: Callable[[], _Answer]) -> _Answer:
 
 
 def _say(sentence: str) -> None:
-    click.echo(f"trine move: {sentence}", err=True)
+    tell("move", sentence)

@@ -12,6 +12,7 @@ from typing import Final, NoReturn, TypeVar
 
 import click
 
+from net.observe.escaping import escaped
 from net.pb import rpc_pb2 as pb
 from server.cli.client import (
     Access,
@@ -82,7 +83,7 @@ def list_(write_out: str, consistency: str, **options: object) -> None:
     access = _access(options)
     request = pb.MemberListRequest(linearizable=consistency == "l").SerializeToString()
     answer = _call(access, "MemberList", request, pb.MemberListResponse.FromString)
-    lines = "\n".join(", ".join(_row(each)) for each in answer.members)
+    lines = "\n".join(escaped(", ".join(_row(each))) for each in answer.members)
     _print(answer.members, fields(answer), write_out, lines)
 
 
@@ -112,7 +113,7 @@ def add(name: str, peer_urls: str, write_out: str, *, learner: bool, **options: 
         for url in each.peerURLs
     ]
     click.echo(f'ETCD_NAME="{name}"')
-    click.echo(f'ETCD_INITIAL_CLUSTER="{",".join(pairs)}"')
+    click.echo(f'ETCD_INITIAL_CLUSTER="{escaped(",".join(pairs))}"')
     click.echo(f'ETCD_INITIAL_ADVERTISE_PEER_URLS="{peer_urls}"')
     click.echo('ETCD_INITIAL_CLUSTER_STATE="existing"')
 

@@ -24,7 +24,7 @@ from server.cli.client import Access, CallError, access_of, connection_options
 from server.cli.keys import disk_of
 from server.cli.live_move import LiveMove, lift
 from server.cli.move_sources.choice import source_of
-from server.cli.output import tell
+from server.cli.output import say, tell
 from server.cli.running_etcd import MoveError
 from server.cli.snapshots import SnapshotBroken
 from server.configuration.arguments import ArgumentError, ConfigFileError, read_arguments
@@ -118,7 +118,7 @@ def move(
         reached = access(endpoints=endpoints)
         source = source_of(reached, source_data)
         steps = (*_fencing(service, source_data), *_ending(target, flags, is_served=is_served))
-        click.echo(_plan(source.check(), steps, is_at_once=at_once))
+        say(_plan(source.check(), steps, is_at_once=at_once))
         if dry_run:
             return
         if fence is None:

@@ -2,6 +2,8 @@
 
 Rule: results go to standard output and are the same whether or not it is a terminal; everything
 else (progress, errors) goes to standard error. JSON is one document with whole numbers as numbers.
+Text that others chose is printed with its control characters escaped: by `say`, `tell`, `table` or
+`json_text`.
 """
 
 from __future__ import annotations
@@ -25,6 +27,8 @@ from rich.progress import (
 )
 from rich.table import Table
 
+from net.observe.escaping import escaped, escaped_json, escaped_lines
+
 if TYPE_CHECKING:
     from google.protobuf.message import Message
 
@@ -36,15 +40,17 @@ def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Return a table drawn with ASCII lines, as etcdctl draws them."""
     drawn = Table(*columns, box=box.ASCII2, pad_edge=True)
     for row in rows:
-        drawn.add_row(*row)
+        drawn.add_row(*map(escaped, row))
     text = StringIO()
-    Console(file=text, width=_TABLE_COLUMNS_MAX, color_system=None, markup=False).print(drawn)
+    Console(
+        file=text, width=_TABLE_COLUMNS_MAX, color_system=None, markup=False, emoji=False
+    ).print(drawn)
     return "\n".join(line.rstrip() for line in text.getvalue().splitlines())
 
 
 def json_text(value: object) -> str:
     """Return one JSON document on one line."""
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return escaped_json(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
 
 
 def fields(message: Message) -> dict[str, object]:
@@ -92,6 +98,11 @@ def progress() -> Generator[Advance]:
         yield advance
 
 
+def say(text: str) -> None:
+    """Print lines to standard output. Pass a name through `escaped` first: it may have lines."""
+    click.echo(escaped_lines(text))
+
+
 def tell(command: str, sentence: str) -> None:
     """Print an error to standard error."""
-    click.echo(f"trine {command}: {sentence}", err=True)
+    click.echo(escaped_lines(f"trine {command}: {sentence}"), err=True)

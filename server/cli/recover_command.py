@@ -21,7 +21,7 @@ from net.encryption.keys import KeyMissing
 from net.journal import JournalDamaged, JournalUnreadable
 from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
-from server.cli.output import tell
+from server.cli.output import say, tell
 from server.cli.snapshots import anew_options
 from server.configuration.data_directories import TRINE, around, owner_of
 from server.configuration.memory import size_text
@@ -128,7 +128,7 @@ def _recover(
     held = holding(places)
     own = _member(held, peer_urls)
     for line in told(places, held, own, bump_revision):
-        click.echo(line)
+        say(line)
     if not is_meant:
         click.echo(f"\nNothing was changed. To continue: trine recover {places.data} --yes")
         return

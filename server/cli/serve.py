@@ -21,6 +21,7 @@ import trio
 from click.shell_completion import CompletionItem
 
 from net.native import twins
+from net.observe.escaping import escaped_lines
 from net.observe.telemetry import Logger
 from server.configuration.arguments import ArgumentError, ConfigFileError, Setting, read_arguments
 from server.configuration.clustering import Joined
@@ -199,7 +200,7 @@ def announce(config: Config, log: Logger) -> None:
 
 def _refuse(*sentences: str) -> NoReturn:
     for sentence in sentences:
-        click.echo(f"trine serve: {sentence}", err=True)
+        click.echo(escaped_lines(f"trine serve: {sentence}"), err=True)
     sys.exit(2)
 
 

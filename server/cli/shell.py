@@ -18,9 +18,10 @@ import attrs
 import click
 
 from core.management.database import DATABASE as MANAGEMENT
+from net.observe.escaping import escaped
 from net.store.connection import SqlRow
 from net.transport.tls import TlsOptions
-from server.cli.output import tell
+from server.cli.output import say, tell
 from server.cli.tabular import indented, tabular
 from server.cluster.admin_client import (
     Place,
@@ -113,7 +114,9 @@ class Shell:
             return indented(
                 [{"ID": each.id, "Address": each.address, "Role": each.role} for each in nodes]
             )
-        return "\n".join(f"{each.id:x}|{each.address}|{ROLES[each.role]}" for each in nodes)
+        return "\n".join(
+            f"{each.id:x}|{escaped(each.address)}|{ROLES[each.role]}" for each in nodes
+        )
 
     def _known(self) -> tuple[View, str]:
         """Return the cluster as a quorum knows it, and ""; else as one member does, and the error.
@@ -362,7 +365,7 @@ def _obey(wanted: Shell, line: str) -> bool:
         tell("shell", str(fault))
         return False
     if answer:
-        click.echo(answer)
+        say(answer)
     return True
 
 

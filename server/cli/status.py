@@ -7,6 +7,7 @@ from typing import Final
 
 import click
 
+from net.observe.escaping import escaped
 from net.pb import rpc_pb2
 from server.cli.client import Access, CallError, access_of, access_options, status as ask
 from server.cli.output import fields, json_text, table, tell
@@ -79,7 +80,7 @@ def rendered(answers: list[tuple[str, rpc_pb2.StatusResponse]], write_out: str) 
         return json_text([{"Endpoint": at, "Status": fields(answer)} for at, answer in answers])
     rows = [_row(at, answer) for at, answer in answers]
     if write_out == "simple":
-        return "\n".join(", ".join(row) for row in rows)
+        return "\n".join(escaped(", ".join(row)) for row in rows)
     return table(COLUMNS, rows)
 
 
