@@ -34,9 +34,13 @@ _GROUP_SHIFT = 10
 """Kept changes are gathered in groups of 1024 numbers, since sorting all of them blocks a turn."""
 
 
-@define(eq=False)
+@define(eq=False, init=False)
 class HashJob:
-    """A HashKV request in progress."""
+    """A HashKV request in progress.
+
+    Given a `key` or a `hash`, it goes on from there with the hash of release 0.1.0, which goes by
+    key. That release took the key as its fourth argument, so bytes in that place are the key.
+    """
 
     token: object
     revision: int
@@ -46,17 +50,46 @@ class HashJob:
     may_be_mixed: bool = field(default=True, kw_only=True)
     """False if nothing points to the first release. The member table alone does not tell: that of
     a new or restored cluster names no incarnations at first either."""
+    key: bytes = field(default=b"", init=False)
+    """The next key of a hash that goes by key."""
+    hash: int = field(default=0, init=False)
+    """The result. Before the last slice: the sum so far of a hash that goes by key, else 0."""
+    _is_by_key: bool = field(default=False, init=False)
     _work: IncrementalJob[int] | None = field(default=None, init=False)
+
+    def __init__(
+        self,
+        token: object,
+        revision: int,
+        compact_revision: int,
+        keys: int | bytes = HASH_SLICE_KEYS,
+        hash: int | None = None,
+        *,
+        may_be_mixed: bool = True,
+        key: bytes | None = None,
+    ) -> None:
+        if isinstance(keys, bytes):
+            key, keys = keys, HASH_SLICE_KEYS
+        self.token = token
+        self.revision = revision
+        self.compact_revision = compact_revision
+        self.keys = keys
+        self.may_be_mixed = may_be_mixed
+        self.key = key or b""
+        self.hash = hash or 0
+        self._is_by_key = key is not None or hash is not None
+        self._work = None
 
     def step(self, state: State) -> int | None:
         """Hash one slice; return the hash after the last. After a compaction it starts again."""
         if self.compact_revision != state.compact_revision:
             self.compact_revision = state.compact_revision
             self.revision = max(self.revision, state.compact_revision)
-            self._work = None
+            self.key, self.hash, self._work = b"", 0, None
         if self._work is None:
             is_mixed = self.may_be_mixed and _may_run_first_release(state.members.values())
-            self._work = IncrementalJob((_first_release if is_mixed else _as_etcd)(state, self))
+            is_by_key = is_mixed or self._is_by_key or bool(self.key)
+            self._work = IncrementalJob((_first_release if is_by_key else _as_etcd)(state, self))
         return self._work.result if self._work.step() else None
 
 
@@ -97,7 +130,8 @@ def _as_etcd(state: State, job: HashJob) -> Steps[int]:
             size = 0
             yield
     checksum.add(pieces)
-    return checksum.value
+    job.hash = checksum.value
+    return job.hash
 
 
 def _gather(
@@ -148,9 +182,8 @@ def _may_run_first_release(members: Collection[Member]) -> bool:
 
 def _first_release(state: State, job: HashJob) -> Steps[int]:
     """Hash as the first release: by key, over the wire form, with another polynomial."""
-    total = 0
-    key = b""
-    while slice_keys := state.index.next_keys(key, job.keys):
+    while slice_keys := state.index.next_keys(job.key, job.keys):
+        total = job.hash
         for each in slice_keys:
             versions = [v for v in state.index.all_versions(each) if v.mod <= job.revision]
             kept = 0
@@ -160,6 +193,6 @@ def _first_release(state: State, job: HashJob) -> Steps[int]:
             for position, version in enumerate(versions[kept:]):
                 if position or version.version or version.mod >= job.compact_revision:
                     total = crc32(version.framed, total)
-        key = slice_keys[-1] + b"\x00"
+        job.key, job.hash = slice_keys[-1] + b"\x00", total
         yield
-    return total
+    return job.hash

@@ -10,6 +10,7 @@ INV-READ-FRESH: a read is answered at an index that was committed when it arrive
 
 from collections import deque
 from collections.abc import Iterator, Sequence
+from typing import overload
 
 from core.events.inputs import QueryReceived
 
@@ -44,8 +45,23 @@ class PendingReads:
         """Whether `begin` has a round to begin or to send."""
         return bool(self._gathered or self._unsent)
 
-    def begin(self, *, has_leader: bool) -> Sequence[int]:
-        """Begin a round with the gathered reads; return the numbers of the rounds to send now."""
+    @overload
+    def begin(self, *, has_leader: bool) -> Sequence[int]: ...
+
+    @overload
+    def begin(self) -> int: ...
+
+    def begin(self, *, has_leader: bool | None = None) -> Sequence[int] | int:
+        """Begin a round with the gathered reads; return the numbers of the rounds to send now.
+
+        Without `has_leader`, as in release 0.1.0: return the new round's number, or 0 if no read
+        was gathered. The caller sends that round.
+        """
+        if has_leader is None:
+            if not self._gathered:
+                return 0
+            self.begin(has_leader=False)
+            return self._unsent.pop()
         if self._gathered:
             self.newest += 1
             self._under_way[self.newest] = self._gathered

@@ -338,3 +338,10 @@ class WatchCall(Call):
         if not self.over:
             self.metrics.sent += 1
             self.connection.send(self.stream, encoder.watch(message))
+
+    def finish(self) -> None:
+        """End the stream with status OK. A member never does: as on etcd, only errors end it."""
+        if not self.over:
+            self.end()
+            self.metrics.handled[0] += 1
+            self.connection.finish(self.stream)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from secrets import randbits
-from typing import NamedTuple
+from typing import NamedTuple, overload
 
 from attrs import define
 
@@ -207,15 +207,32 @@ class Maintenance:
         if sending is not None:
             self._discard(sending)
 
-    def pump(self, now_ms: int) -> int | None:
+    @overload
+    def pump(self, now_ms: int) -> int | None: ...
+
+    @overload
+    def pump(self) -> bool: ...
+
+    def pump(self, now_ms: int | None = None) -> int | None:
         """Send pieces of a snapshot if it is time; return when to send more.
 
-        None if there is nothing to send, or no room until a client reads.
+        None if there is nothing to send, or no room until a client reads. Without a time, as in
+        release 0.1.0: send all that has room, and return whether any piece was sent.
         """
+        if now_ms is None:
+            has_sent = False
+            while self._send_pieces():
+                has_sent = True
+            return has_sent
         if now_ms < self._next_pieces_ms:
             return self._next_pieces_ms
-        if not self._sending:
+        if not self._send_pieces():
             return None
+        self._next_pieces_ms = now_ms + SNAPSHOT_PACE_MS
+        return self._next_pieces_ms
+
+    def _send_pieces(self) -> bool:
+        """Send up to SNAPSHOT_PIECES pieces where there is room; return whether any was sent."""
         left = SNAPSHOT_PIECES
         for sending in list(self._sending.values()):
             stream = sending.call.stream
@@ -223,10 +240,7 @@ class Maintenance:
                 if not self._send_piece(sending):
                     break
                 left -= 1
-        if left == SNAPSHOT_PIECES:
-            return None
-        self._next_pieces_ms = now_ms + SNAPSHOT_PACE_MS
-        return self._next_pieces_ms
+        return left < SNAPSHOT_PIECES
 
     @property
     def is_sending(self) -> bool:

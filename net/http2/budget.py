@@ -7,6 +7,7 @@ clients cancel thousands of requests at once, on the connection that also carrie
 from __future__ import annotations
 
 from net.http2.limits import BUSY_WORK, RESETS, SETTINGS_FRAMES, SLOW_MS, Rate
+from net.http2.wire import ConnectionFault, Fault
 
 
 class Clock:
@@ -24,9 +25,11 @@ class Clock:
 class Budget:
     """A token bucket: time refills it, and the peer's frames take from it."""
 
-    __slots__ = ("_at_ms", "_clock", "_rate", "_tokens_milli")
+    __slots__ = ("_at_ms", "_clock", "_fault", "_rate", "_tokens_milli")
 
-    def __init__(self, clock: Clock, rate: Rate) -> None:
+    def __init__(self, clock: Clock, rate: Rate, fault: Fault | None = None) -> None:
+        """With a `fault`, as in release 0.1.0, an empty bucket raises it in a ConnectionFault."""
+        self._fault = fault
         self._clock = clock
         self._rate = rate
         self._tokens_milli = rate.burst * 1_000
@@ -38,10 +41,12 @@ class Budget:
         gained = (now_ms - self._at_ms) * self._rate.per_second
         self._at_ms = now_ms
         tokens = min(self._rate.burst * 1_000, self._tokens_milli + max(gained, 0))
-        if tokens < 1_000:
+        if tokens >= 1_000:
+            tokens -= 1_000
+        elif self._fault is None:
             self._clock.slow_until_ms = now_ms + SLOW_MS
         else:
-            tokens -= 1_000
+            raise ConnectionFault(self._fault)
         self._tokens_milli = tokens
 
 

@@ -99,6 +99,10 @@ class Fault(Enum):
     MAX_FRAME_SIZE_VALUE = ErrorCode.PROTOCOL_ERROR, "MAX_FRAME_SIZE out of range"
     WINDOW_UPDATE_ZERO = ErrorCode.PROTOCOL_ERROR, "window update of 0"
     WINDOW_OVERFLOW = ErrorCode.FLOW_CONTROL_ERROR, "window above 2^31-1"
+    # Only a `Budget` that is given one of these three raises it; a member slows the client down.
+    RESET_FLOOD = ErrorCode.ENHANCE_YOUR_CALM, "too many reset streams"
+    SETTINGS_FLOOD = ErrorCode.ENHANCE_YOUR_CALM, "too many SETTINGS frames"
+    BUSY_WORK_FLOOD = ErrorCode.ENHANCE_YOUR_CALM, "too many frames without effect"
     CONTROL_FLOOD = ErrorCode.ENHANCE_YOUR_CALM, "answers to control frames are not being read"
     TOO_MANY_PINGS = ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings"
     KEEPALIVE_TIMEOUT = ErrorCode.NO_ERROR, "keepalive ping was not answered"

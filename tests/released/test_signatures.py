@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from dis import get_instructions
+from functools import cache
 from importlib import import_module
 from inspect import Parameter, signature
 from operator import attrgetter
@@ -18,43 +19,32 @@ from typing import Any, Final, NewType
 import pytest
 
 from core.old_paths import MODULES, NAMES
-from tests.released.checkout import COMMITS, FIRST
+from tests.released.checkout import COMMITS
 from tests.released.names import SIGNATURES, read
 
-_HASH = "a hash goes by revision, as etcd's, and not by key: there is no next key and no sum so far"
-_FLOOD = "a client that floods a connection is slowed down; its connection is not closed"
-GONE: Final = {
-    "core.hashing": {
-        "HashJob(key)": _HASH,
-        "HashJob(hash)": _HASH,
-        "HashJob.key": _HASH,
-        "HashJob.hash": _HASH,
-    },
-    "core.rounds": {
-        "Rounds.begin(has_leader is new)": "it returns all rounds to send, which may be several",
-    },
-    "net.etcd.calls": {
-        "WatchCall.finish": "a watch goes on after the client has half-closed it, as on etcd",
-    },
-    "net.etcd.maintenance": {
-        "Maintenance.pump(now_ms is new)": "snapshots are sent at a limited rate, by the time",
-    },
-    "net.http2.budget": {"Budget(fault)": _FLOOD},
-    "net.http2.wire": {
-        "Fault.BUSY_WORK_FLOOD": _FLOOD,
-        "Fault.RESET_FLOOD": _FLOOD,
-        "Fault.SETTINGS_FLOOD": _FLOOD,
-    },
-}
-"""For each module: what cannot be used as before, and why."""
+TOLD_BY_TYPE: Final = {("HashJob", "key"): "keys"}
+"""Two releases have these parameters at one position. `test_adapters.py` passes both there."""
 
 
 @pytest.mark.parametrize("release", COMMITS)
 def test_what_a_release_offers_can_be_used_as_before(release: str) -> None:
     lines = read(release, SIGNATURES)
-    found = {(path, each) for path, line in lines for each in misfits(path, line)}
-    gone = {(path, each) for path in GONE for each in GONE[path] if release == FIRST}
-    assert found == gone
+    assert [f"{path}.{each}" for path, line in lines for each in misfits(path, line)] == []
+
+
+@pytest.mark.parametrize(
+    ("line", "found"),
+    [
+        ("Budget(clock,rate,fault=) spend(self)", []),
+        ("Budget(clock,rate,fault,limit)", ["Budget(limit)"]),
+        ("Budget(clock)", ["Budget(rate is new)"]),
+        ("Budget(clock,rate=)", ["Budget(rate has lost its default)"]),
+        ("Budget(clock,fault,*,rate)", ["Budget(fault is no longer at position 1)"]),
+        ("Budget refill(self) spend(self,count)", ["Budget.refill", "Budget.spend(count)"]),
+    ],
+)
+def test_each_way_to_break_a_program_is_noticed(line: str, found: list[str]) -> None:
+    assert list(misfits("net.http2.budget", line)) == found
 
 
 def test_a_renamed_keyword_keeps_its_old_name() -> None:
@@ -109,17 +99,17 @@ def attribute_of(owner: Any, name: str) -> Any:
             (new,) = value.fget.__reduce__()[1]
             return attribute_of(owner, new)
         return value
-    functions = [
-        each for base in owner.__mro__ for each in vars(base).values()
-        if isinstance(each, FunctionType)
-    ]  # fmt: skip
-    if not any(
-        each.opname == "STORE_ATTR" and each.argval == name
-        for function in functions
-        for each in get_instructions(function)
-    ):
+    if not any(name in stored_by(base) for base in owner.__mro__):
         raise AttributeError(name)
     return None
+
+
+@cache
+def stored_by(owner: type) -> set[str]:
+    """Return the attributes that the methods of a class set."""
+    functions = [each for each in vars(owner).values() if isinstance(each, FunctionType)]
+    steps = (step for function in functions for step in get_instructions(function))
+    return {step.argval for step in steps if step.opname == "STORE_ATTR"}
 
 
 def unfit(released: str, function: Any, renamed: dict[str, str]) -> Iterator[str]:
@@ -133,13 +123,14 @@ def unfit(released: str, function: Any, renamed: dict[str, str]) -> Iterator[str
     names = [renamed.get(each, each).lstrip("/") for each in before]
     may_be_positional = True
     for position, name in enumerate(names):
+        placed = TOLD_BY_TYPE.get((getattr(function, "__name__", ""), name), name)
         if name.startswith("*"):
             may_be_positional = False
             if name.strip("*") and name.strip("*") not in now:
                 yield name
         elif name not in now:
             yield before[position]
-        elif may_be_positional and positions[position : position + 1] != [name]:
+        elif may_be_positional and positions[position : position + 1] != [placed]:
             yield f"{name} is no longer at position {position}"
         elif has_default[position] and now[name].default is Parameter.empty:
             yield f"{name} has lost its default"

@@ -193,7 +193,8 @@ STORIES: list[tuple[Fault, Story]] = [
 
 
 def test_every_fault_has_a_story() -> None:
-    assert {fault for fault, _ in STORIES} == set(Fault)
+    of_budgets = {Fault.RESET_FLOOD, Fault.SETTINGS_FLOOD, Fault.BUSY_WORK_FLOOD}
+    assert {fault for fault, _ in STORIES} == set(Fault) - of_budgets  # tests/released has those.
 
 
 @pytest.mark.parametrize(("fault", "story"), STORIES, ids=lambda x: getattr(x, "name", ""))
