@@ -21,7 +21,7 @@ from net.observe.escaping import escaped
 from server.configuration.settings import ALL_FLAGS
 from server.guards import refusal
 from server.process.stopping import end_at_signals
-from server.version import ETCD_VERSION, TRINE_VERSION
+from server.version import ETCD_VERSION, TRINE_BUILD
 
 EXIT_FAILED: Final = 1
 EXIT_USAGE: Final = 2
@@ -116,7 +116,7 @@ class _Commands(click.Group):
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration.",
 )
-@click.version_option(TRINE_VERSION, message=f"trine %(version)s (etcd API {ETCD_VERSION})")
+@click.version_option(TRINE_BUILD, message=f"trine %(version)s (etcd API {ETCD_VERSION})")
 @click.pass_context
 def cli(context: click.Context) -> None:
     """Trine, an etcd-compatible datastore for Kubernetes."""
@@ -127,7 +127,7 @@ def cli(context: click.Context) -> None:
 @cli.command()
 def version() -> None:
     """Show the versions of Trine, of the etcd API it speaks, and of Python."""
-    click.echo(f"trine Version: {TRINE_VERSION}")
+    click.echo(f"trine Version: {TRINE_BUILD}")
     click.echo(f"etcd API Version: {ETCD_VERSION}")
     click.echo(f"Python Version: {sys.version.split()[0]}")
     click.echo(f"Wire: python ({obstacle()})" if obstacle() else "Wire: native")

@@ -41,7 +41,7 @@ from net.event_loop.driver import Driver, Io, Job
 from net.event_loop.metric_updates import sizes_of
 from net.faultpoint import faultpoint
 from net.observe.telemetry import Logger
-from net.pb import health_pb2, rpc_pb2 as pb
+from net.pb import doctor_pb2, health_pb2, rpc_pb2 as pb
 from net.store.connection import is_real
 from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed
@@ -59,6 +59,8 @@ SNAPSHOT_PACE_MS = 3
 """and the pause between: 87 MB/s at most. A member that only sends would lose its turn on a busy
 machine, and the put p99 rose from 17 to 90 ms."""
 DIGEST_BYTES = 32
+BUILD_HEADER = b"trine-build"
+"""Metadata of a Status call: the answer then names Trine's build too. Others get etcd's fields."""
 FORMAT_HEADER = b"trine-snapshot-format"
 """Metadata of a Snapshot call: with `SQLITE_FORMAT` the member sends an SQLite file."""
 SQLITE_FORMAT = b"trine"
@@ -116,6 +118,7 @@ class Maintenance:
         vfs: str | None = None,
         auth: AuthService | None = None,
         saving: Saving | None = None,
+        build: str = "",
     ) -> None:
         """`saving` writes snapshots; by default in a process, under another VFS in a job."""
         self.jobs: list[tuple[Job, Callable[[object], None]]] = []
@@ -138,6 +141,7 @@ class Maintenance:
         self._disk = disk
         self._directory = directory
         self._vfs = vfs
+        self._build = doctor_pb2.StatusExtension(build=build).SerializeToString()
         self._saving = saving or (beside if is_real(vfs) else here)
         self._unfinished: list[IncrementalJob[Backup | SavingFailed]] = []
         """Snapshots that are being written."""
@@ -150,7 +154,8 @@ class Maintenance:
         """Start one request of Maintenance, Cluster, Health or Auth."""
         match method.rsplit("/", 1)[-1]:
             case "Status":
-                call.reply(self._status().SerializeToString())
+                build = self._build if BUILD_HEADER in call.stream.headers else b""
+                call.reply(self._status().SerializeToString() + build)
             case "Hash":
                 state = self._driver.node.state
                 response = pb.HashResponse(hash=state.state_hash() & 0xFFFFFFFF)

@@ -33,3 +33,9 @@ class CountHistoryResponse(_message.Message):
     old_versions: int
     freed_at: int
     def __init__(self, keys: _Optional[int] = ..., old_versions: _Optional[int] = ..., freed_at: _Optional[int] = ...) -> None: ...
+
+class StatusExtension(_message.Message):
+    __slots__ = ("build",)
+    BUILD_FIELD_NUMBER: _ClassVar[int]
+    build: str
+    def __init__(self, build: _Optional[str] = ...) -> None: ...

@@ -195,7 +195,9 @@ def _login() -> tuple[str, str] | None:
     return name, password if colon else click.prompt("Password", hide_input=True, err=True)
 
 
-def status(access: Access, endpoint: str) -> rpc_pb2.StatusResponse:
+def status(
+    access: Access, endpoint: str, metadata: tuple[tuple[str, str], ...] = ()
+) -> rpc_pb2.StatusResponse:
     """Ask one member for its status. Raises CallError."""
     with _channel(access, endpoint) as channel:
         call = channel.unary_unary(
@@ -204,8 +206,9 @@ def status(access: Access, endpoint: str) -> rpc_pb2.StatusResponse:
             response_deserializer=rpc_pb2.StatusResponse.FromString,
         )
         with _told(access, endpoint):
+            told = (*_token(access, channel), *metadata)
             answer: rpc_pb2.StatusResponse = call(
-                rpc_pb2.StatusRequest(), timeout=access.timeout_s, metadata=_token(access, channel)
+                rpc_pb2.StatusRequest(), timeout=access.timeout_s, metadata=told
             )
             return answer
 

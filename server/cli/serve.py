@@ -37,7 +37,7 @@ from server.configuration.storage_directory import adopt
 from server.configuration.text_file import read_text
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
-from server.version import ETCD_VERSION, TRINE_VERSION
+from server.version import ETCD_VERSION, TRINE_BUILD
 
 _METAVARS: Final = {
     "text": "TEXT",
@@ -59,7 +59,7 @@ class GoCommand(click.Command):
             click.echo(ctx.get_help())
             ctx.exit(0)
         if any(arg in _VERSION_FLAGS for arg in args):
-            click.echo(f"trine {TRINE_VERSION} (etcd API {ETCD_VERSION})")
+            click.echo(f"trine {TRINE_BUILD} (etcd API {ETCD_VERSION})")
             ctx.exit(0)
         try:
             ctx.params["arguments"] = read_arguments(args, ALL_FLAGS)
@@ -183,7 +183,7 @@ def announce(config: Config, log: Logger) -> None:
     """Log the start, and a notice for every setting that has no or an unexpected effect."""
     log.info(
         "starting trine",
-        version=TRINE_VERSION,
+        version=TRINE_BUILD,
         etcd_api=ETCD_VERSION,
         python=platform.python_version(),
         wire=twins.wire(),

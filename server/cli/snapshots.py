@@ -75,8 +75,7 @@ def snapshot() -> None:
     type=click.Choice(["etcd", "trine"]),
     default="etcd",
     show_default=True,
-    help="etcd: a file on which etcd starts too. trine: an SQLite file, which the first release of "
-    "Trine reads.",
+    help="etcd: a file on which etcd starts too. trine: an SQLite file, which Trine 0.1.0 reads.",
 )
 @access_options
 @key_options

@@ -1,4 +1,4 @@
-"""`trine status`: the status of members, with etcdctl's columns and JSON."""
+"""`trine status`: the status of members, with etcdctl's columns and JSON, and Trine's build."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 import click
 
 from net.observe.escaping import escaped
-from net.pb import rpc_pb2
+from net.pb import doctor_pb2, rpc_pb2
 from server.cli.client import Access, CallError, access_of, access_options, status as ask
 from server.cli.output import fields, json_text, table, tell
 from server.configuration.memory import size_text
@@ -28,6 +28,8 @@ COLUMNS: Final = (
     "REVISION",
     "ERRORS",
 )
+_BUILD: Final = "trine-build", "true"
+"""The metadata that asks a member for its build: see `net.etcd.maintenance`."""
 
 
 @click.command()
@@ -68,7 +70,7 @@ def ask_all(access: Access) -> tuple[list[tuple[str, rpc_pb2.StatusResponse]], l
     faults: list[str] = []
     for endpoint in access.endpoints:
         try:
-            answers.append((endpoint, ask(access, endpoint)))
+            answers.append((endpoint, ask(access, endpoint, (_BUILD,))))
         except CallError as fault:
             faults.append(str(fault))
     return answers, faults
@@ -77,11 +79,24 @@ def ask_all(access: Access) -> tuple[list[tuple[str, rpc_pb2.StatusResponse]], l
 def rendered(answers: list[tuple[str, rpc_pb2.StatusResponse]], write_out: str) -> str:
     """Return the answers as a table, as lines or as JSON."""
     if write_out == "json":
-        return json_text([{"Endpoint": at, "Status": fields(answer)} for at, answer in answers])
+        return json_text([_entry(at, answer) for at, answer in answers])
     rows = [_row(at, answer) for at, answer in answers]
     if write_out == "simple":
         return "\n".join(escaped(", ".join(row)) for row in rows)
-    return table(COLUMNS, rows)
+    builds = [_build(answer) or "-" for _, answer in answers]
+    return table((*COLUMNS, "TRINE"), [(*row, of) for row, of in zip(rows, builds, strict=True)])
+
+
+def _build(answer: rpc_pb2.StatusResponse) -> str:
+    """Return the member's build; "" from etcd and from releases before 0.2.0."""
+    return doctor_pb2.StatusExtension.FromString(answer.SerializeToString()).build
+
+
+def _entry(endpoint: str, answer: rpc_pb2.StatusResponse) -> dict[str, object]:
+    entry: dict[str, object] = {"Endpoint": endpoint, "Status": fields(answer)}
+    if build := _build(answer):
+        entry["Trine"] = build
+    return entry
 
 
 def _row(endpoint: str, answer: rpc_pb2.StatusResponse) -> tuple[str, ...]:

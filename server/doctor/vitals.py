@@ -15,7 +15,7 @@ from server.configuration.config import Config
 from server.configuration.memory import memory_use, resident_bytes
 from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Vitals
 from server.doctor.history import History, Sample
-from server.version import TRINE_VERSION
+from server.version import TRINE_BUILD
 
 
 class Instruments:
@@ -63,7 +63,7 @@ class Instruments:
         files_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         return Vitals(
             id=f"{driver.node.config.member_id:x}",
-            version=TRINE_VERSION,
+            version=TRINE_BUILD,
             clock_ms=time.time_ns() // 1_000_000,
             uptime_s=int(now.at_s - self._began_s),
             leader=f"{leader:x}" if leader else "",

@@ -23,7 +23,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 import attrs
 
-from server.version import ETCD_VERSION, TRINE_VERSION
+from server.version import ETCD_VERSION, TRINE_BUILD
 
 Check = Literal["data_corruption", "serializable_read", "linearizable_read", "non_learner"]
 Read = Literal["serializable", "linearizable"]
@@ -161,7 +161,7 @@ def version_reply(method: str, *, cluster_version: str | None) -> Reply:
         "etcdserver": ETCD_VERSION,
         "etcdcluster": cluster_version or "not_decided",
         "storage": ETCD_VERSION,
-        "trine": TRINE_VERSION,
+        "trine": TRINE_BUILD,
     }
     return Reply(200, _compact(versions), content_type=_JSON)
 

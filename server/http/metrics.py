@@ -32,7 +32,7 @@ from server.http.metric_table import (
     UNUSED_HISTOGRAMS,
     UNUSED_SCALARS,
 )
-from server.version import ETCD_VERSION, TRINE_VERSION
+from server.version import ETCD_VERSION, TRINE_BUILD
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 _MICROSECONDS: Final = 1_000_000
@@ -109,7 +109,7 @@ class Exposition(Collector):
         rows = [
             ("etcd_server_version", "server_version", ETCD_VERSION),
             ("etcd_server_go_version", "server_go_version", f"python{platform.python_version()}"),
-            ("trine_version", "version", TRINE_VERSION),
+            ("trine_version", "version", TRINE_BUILD),
             ("trine_wire", "wire", wire()),
         ]
         if self.cluster_version is not None:

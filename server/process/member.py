@@ -48,6 +48,7 @@ from server.process.monitor import Monitor
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
 from server.process.rejoining import Return, come_back, leave
+from server.version import TRINE_BUILD
 
 if TYPE_CHECKING:
     from net.gateway.exchange import InThread
@@ -361,6 +362,7 @@ def _maintenance(
         directory=where.data,
         vfs=where.vfs,
         auth=auth,
+        build=TRINE_BUILD,
     )
 
 

@@ -2,7 +2,7 @@
 
     python -m tests.released.make CHECKOUT [DIRECTORY]
 
-CHECKOUT is a checkout of that build (`git worktree add /tmp/released f827e0a`), DIRECTORY is where
+CHECKOUT is a checkout of that build, DIRECTORY is where
 its files go, by default `tests/released/0.1.0`. It takes a few seconds.
 
 What later builds must read is what the build that wrote the data reads in a copy of it.

@@ -6,9 +6,10 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from setuptools.config.expand import read_attr
 
 from server.main import cli
-from server.version import TRINE_VERSION
+from server.version import TRINE_BUILD, TRINE_VERSION
 from tests.support.command import Told, trine
 
 ROOT = Path(__file__).parents[2]
@@ -40,18 +41,19 @@ def test_every_command_has_help(name: str) -> None:
 
 
 def test_the_version_is_the_distributions() -> None:
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    assert project["version"] == TRINE_VERSION
+    tools = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]
+    source = tools["setuptools"]["dynamic"]["version"]["attr"]
+    assert read_attr(source, root_dir=ROOT) == TRINE_VERSION
 
 
 @pytest.mark.parametrize("args", [("--version",), ("serve", "--version"), ("serve", "-version")])
 def test_the_version_is_shown(args: tuple[str, ...]) -> None:
-    assert trine(*args) == Told(0, f"trine {TRINE_VERSION} (etcd API 3.7.0)\n", "")
+    assert trine(*args) == Told(0, f"trine {TRINE_BUILD} (etcd API 3.7.0)\n", "")
 
 
 def test_version_shows_the_api_as_well() -> None:
     assert trine("version").out.splitlines()[:2] == [
-        f"trine Version: {TRINE_VERSION}",
+        f"trine Version: {TRINE_BUILD}",
         "etcd API Version: 3.7.0",
     ]
 

@@ -110,7 +110,7 @@ class InlineJobs:
 class GrpcWorld:
     """One member's client port, and its clients."""
 
-    def __init__(self, directory: Path, config: NodeConfig = CONFIG) -> None:
+    def __init__(self, directory: Path, config: NodeConfig = CONFIG, build: str = "") -> None:
         self.inner = DriverWorld(directory, config=config).lead()
         driver = self.inner.driver
         self.metrics = self.inner.driver.metrics
@@ -127,6 +127,7 @@ class GrpcWorld:
             disk=RealDisk(),
             directory=str(directory),
             saving=here,
+            build=build,
         )
         self.services = Services(
             self.metrics, self.maintenance, txn_ops_max=128, watch_jitter_ms_max=0

@@ -17,10 +17,16 @@ from net.backup import snapshot
 from net.backup.saving import Saving, SavingFailed, here
 from net.backup.snapshot import restore
 from net.disk import Disk, DiskFull, RealDisk
-from net.etcd.maintenance import DIGEST_BYTES, FORMAT_HEADER, SNAPSHOT_PIECE_BYTES, SQLITE_FORMAT
+from net.etcd.maintenance import (
+    BUILD_HEADER,
+    DIGEST_BYTES,
+    FORMAT_HEADER,
+    SNAPSHOT_PIECE_BYTES,
+    SQLITE_FORMAT,
+)
 from net.event_loop.store_buffer import Pace
 from net.journal import Journal
-from net.pb import health_pb2, rpc_pb2 as pb
+from net.pb import doctor_pb2, health_pb2, rpc_pb2 as pb
 from net.store.batch import Identity
 from net.store.errors import StoreClosed
 from net.store.seal import Backup
@@ -409,3 +415,17 @@ def test_the_disk_is_the_one_given(tmp_path: Path) -> None:
     assert heard.status == (0, "")
     assert not RealDisk().exists(str(left_over))
     world.close()
+
+
+def test_a_status_names_the_build_only_to_a_client_that_asks(tmp_path: Path) -> None:
+    world = GrpcWorld(tmp_path, build="0.2.0+abc")
+    client, builds = world.connect(), []
+    for extra in ([], [(BUILD_HEADER, b"true")]):
+        stream = client.begin(MAINTENANCE + "Status", extra=extra)
+        client.send(stream, pb.StatusRequest(), ended=True)
+        world.settle()
+        (answer,) = client.streams[stream].messages()
+        assert pb.StatusResponse.FromString(answer).version == "3.7.0"
+        builds.append(doctor_pb2.StatusExtension.FromString(answer).build)
+    world.close()
+    assert builds == ["", "0.2.0+abc"]

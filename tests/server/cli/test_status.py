@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from net.pb import rpc_pb2
+from net.pb import doctor_pb2, rpc_pb2
 from tests.support.command import member, trine
 
 ANSWER = rpc_pb2.StatusResponse(
@@ -28,7 +28,17 @@ def test_a_member_is_a_row(tmp_path: Path) -> None:
     with member(tmp_path, status=ANSWER) as url:
         told = trine("status", f"--endpoints={url}")
     row = [cell.strip() for cell in told.out.splitlines()[3].strip("|").split("|")]
-    assert (told.code, told.err, row) == (0, "", [url, *ROW])
+    assert (told.code, told.err, row) == (0, "", [url, *ROW, "-"])
+
+
+def test_the_build_of_a_member_is_the_last_column_and_a_key_of_its_own(tmp_path: Path) -> None:
+    build = doctor_pb2.StatusExtension(build="0.2.0+abc").SerializeToString()
+    answer = rpc_pb2.StatusResponse.FromString(ANSWER.SerializeToString() + build)
+    with member(tmp_path, status=answer) as url:
+        lines = trine("status", f"--endpoints={url}").out.splitlines()
+        (entry,) = json.loads(trine("status", f"--endpoints={url}", "-w", "json").out)
+    assert [lines[at].split("|")[-2].strip() for at in (1, 3)] == ["TRINE", "0.2.0+abc"]
+    assert (list(entry), entry["Trine"]) == (["Endpoint", "Status", "Trine"], "0.2.0+abc")
 
 
 def test_simple_output_is_a_line_with_commas(tmp_path: Path) -> None:

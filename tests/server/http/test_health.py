@@ -5,7 +5,7 @@ import json
 import pytest
 
 from server.http.health import CheckResult, Facts, Reply, answer, not_found, probe, version_reply
-from server.version import TRINE_VERSION
+from server.version import TRINE_BUILD
 
 NOSNIFF = ("X-Content-Type-Options", "nosniff")
 HEALTHY = Facts()
@@ -159,8 +159,7 @@ def test_an_unknown_path_is_not_found_in_gos_words() -> None:
 
 def test_version_is_etcds_and_ours() -> None:
     body = (
-        '{"etcdserver":"3.7.0","etcdcluster":"3.7.0","storage":"3.7.0",'
-        f'"trine":"{TRINE_VERSION}"}}'
+        f'{{"etcdserver":"3.7.0","etcdcluster":"3.7.0","storage":"3.7.0","trine":"{TRINE_BUILD}"}}'
     )
     assert version_reply("GET", cluster_version="3.7.0") == Reply(
         200, body.encode(), content_type="application/json"

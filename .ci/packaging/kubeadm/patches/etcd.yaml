@@ -2,7 +2,7 @@
 spec:
   containers:
     - name: etcd
-      image: localhost/trine:0.1.0
+      image: localhost/trine:0.2.0
       imagePullPolicy: IfNotPresent
       env:
         - {name: TRINE_BACKUP_SCHEDULE, value: "0 */6 * * *"}
