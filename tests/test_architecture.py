@@ -226,14 +226,17 @@ def test_a_module_that_a_docstring_names_exists() -> None:
 
 def test_no_error_is_caught_blindly() -> None:
     """`except BaseException` may clean up, if it raises again what it caught."""
+    blind: list[str] = []
     for place, handler in nodes(ast.ExceptHandler):
         assert handler.type is not None, f"{place}: a bare except"
         names = {node.id for node in ast.walk(handler.type) if isinstance(node, ast.Name)}
-        assert "Exception" not in names or place.startswith("server/process/member.py"), place
+        if "Exception" in names:
+            blind.append(place.partition(":")[0])
         if "BaseException" in names:
             last = handler.body[-1]
             assert isinstance(last, ast.Raise), f"{place}: swallows what it caught"
             assert last.exc is None, f"{place}: raises something else"
+    assert sorted(blind) == ["net/transport/boundary.py", "server/process/member.py"]
 
 
 def test_nothing_is_left_for_later() -> None:

@@ -107,6 +107,9 @@ DOWNGRADE_UNSUPPORTED = Failure(
 )
 DOWNGRADE_NOT_RUNNING = _etcd(FAILED_PRECONDITION, "no inflight downgrade job")
 
+INTERNAL_ERROR = _etcd(INTERNAL, "internal error; the log of this member has details")
+"""A bug in parsing or rendering. The request may have been carried out."""
+
 MEMBERS_FIXED = _etcd(
     UNIMPLEMENTED, "this member serves alone: start it with --listen-peer-urls to add others"
 )

@@ -64,6 +64,7 @@ class Series:
         self._is_waiting = False
         """Whether it waits for the next message of its watch."""
         self._is_gone = False
+        self._asked: _Asked | None = None
         self._among = among
 
     def start(self) -> None:
@@ -75,6 +76,13 @@ class Series:
         self._is_gone = True
         if self._is_waiting:
             self._is_waiting = False
+            self._go_on(self._tell_gone)
+
+    def abort(self) -> None:
+        """End the call with an internal error, and clean up as far as its steps still can."""
+        self._call.abort()
+        self._is_gone, self._is_waiting = True, False
+        if self._asked is None or self._asked.over:
             self._go_on(self._tell_gone)
 
     def answered(self, answer: Message | Failure) -> None:
@@ -114,7 +122,7 @@ class Series:
     def _taken(self, step: Step) -> Callable[[], Step] | None:
         """Take one step; return how to resume, or None if its result comes later."""
         if isinstance(step, Ask):
-            token = _Asked(self, self._call, step)
+            token = self._asked = _Asked(self, self._call, step)
             self._services.ask(step.path, token, step.request.SerializeToString())
             return None
         if isinstance(step, Watch):
@@ -149,6 +157,7 @@ class Series:
 
     def _end(self, failure: Failure | None) -> None:
         self._close_watch()
+        self._asked = None  # It refers back to this.
         call = self._call
         self._among.pop(call, None)
         if call.over:
@@ -183,6 +192,11 @@ class _Asked(Call):
         self.over = True
         self._series.answered(failure)
 
+    def abort(self) -> None:
+        """End the whole call with an internal error."""
+        self.over = True
+        self._series.abort()
+
 
 class _Waiting(WatchCall):
     """The watch within a call."""
@@ -207,6 +221,10 @@ class _Waiting(WatchCall):
         """Pass on why the core has closed the watch."""
         if not self.over:
             self._series.watched(pb.WatchResponse(canceled=True, cancel_reason=failure.text))
+
+    def abort(self) -> None:
+        """End the whole call with an internal error."""
+        self._series.abort()
 
 
 def _create(step: Watch) -> pb.WatchRequest:

@@ -50,6 +50,7 @@ from net.etcd.passwords import COST_DEFAULT, PasswordJobs, hash_of
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
 from net.pb import auth_pb2 as pb
+from net.transport.boundary import NO_BOUNDARY, Boundary
 
 METHODS = [
     f"/etcdserverpb.Auth/{each.name}" for each in pb.DESCRIPTOR.services_by_name["Auth"].methods
@@ -68,10 +69,11 @@ class AuthService:
         *,
         bits: Callable[[int], int],
         bcrypt_cost: int = COST_DEFAULT,
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
         self.inputs: list[DriverInput] = []
         """Requests to the core; the port passes them on."""
-        self.passwords = PasswordJobs(bcrypt_cost)
+        self.passwords = PasswordJobs(bcrypt_cost, boundary)
         self.credentials = credentials
         self.logins = Logins(
             node,
@@ -134,7 +136,8 @@ class AuthService:
                 call.fail(result)
 
         def permitted(call: Call, _: Answer) -> None:
-            if not self.passwords.run(lambda: hash_of(password, self.passwords.cost), hashed):
+            job = partial(hash_of, password, self.passwords.cost)
+            if not self.passwords.run_for(call, job, hashed):
                 call.fail(TOO_MANY_REQUESTS)
 
         # Hashes cost CPU, so only those who may change users get one made.

@@ -8,12 +8,13 @@ from typing import Any, Protocol
 
 from core.events.watch_types import Message, WatchStream
 from core.model.answers import Answer, RangeAnswer, RangeChunk, RangeParts
-from core.model.errors import Failure
+from core.model.errors import INTERNAL_ERROR, Failure
 from core.model.operations import Put, Txn
 from net.etcd.decode import message_of
 from net.etcd.encode import Encoder
 from net.http2.stream import Kind
 from net.observe.metrics import RpcMetrics
+from net.transport.boundary import Entrance, vital
 
 PARTS_BYTES_MIN = 64 << 10
 """Answers of this size or more are sent in pieces, framed as the connection has room."""
@@ -137,6 +138,11 @@ class Call:
     def request(self, message: bytes) -> None:
         self._request = message
 
+    @property
+    def entrance(self) -> Entrance:
+        """Where the request came in."""
+        return Entrance.GRPC if self.stream.id else Entrance.GATEWAY
+
     def settle(self, encoder: Encoder, answer: Answer) -> None:
         """Send the core's answer, or the status if it is a failure."""
         if isinstance(answer, Failure):
@@ -178,6 +184,14 @@ class Call:
         self.metrics.ended(failure.code, self.began_ms)
         self.connection.fail(self.stream, failure.code, failure.text)
 
+    def abort(self) -> None:
+        """End the request with an internal error, at whichever step its handling has failed."""
+        if self.over:
+            # It is counted, but its answer may be missing. An ended stream ignores this.
+            self.connection.fail(self.stream, *INTERNAL_ERROR)
+        else:
+            self.fail(INTERNAL_ERROR)
+
 
 class Onward(Call):
     """A request that continues with `then` after the core has answered."""
@@ -207,6 +221,16 @@ class Onward(Call):
         else:
             self._then(self._call, answer)
 
+    @property
+    def entrance(self) -> Entrance:
+        """That of the client's request."""
+        return self._call.entrance
+
+    def abort(self) -> None:
+        """End the client's request with an internal error."""
+        self.over = True
+        self._call.abort()
+
 
 class Hidden(Call):
     """A request by the member itself: it has no stream, and `then` gets the result."""
@@ -217,6 +241,7 @@ class Hidden(Call):
         self._then = then
         self.over = False
 
+    @vital
     def settle(self, encoder: Encoder, answer: Answer) -> None:
         """Call `then` with whether the request succeeded."""
         self.over = True

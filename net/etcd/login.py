@@ -27,6 +27,7 @@ from net.etcd.login_queue import FREE_FAILURES, LoginQueue, Source
 from net.etcd.passwords import PasswordJobs, decoy, is_right
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
+from net.transport.boundary import FAILED
 
 SECRET_CHARS = 16
 _LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -68,7 +69,7 @@ class Logins:
 class _Login(Call):
     """The token of a login's requests to the core."""
 
-    __slots__ = ("_call", "_logins", "_name", "_password", "_revision", "_source")
+    __slots__ = ("_call", "_has_turn", "_logins", "_name", "_password", "_revision", "_source")
 
     def __init__(self, logins: Logins, call: Call, name: str, password: str) -> None:
         super().__init__(call.connection, call.stream, call.metrics, call.began_ms)
@@ -76,6 +77,8 @@ class _Login(Call):
         self._call = call
         self._name = name
         self._password = password
+        self._has_turn = False
+        """Whether the queue counts it as under way."""
         self._revision = 0
         """The auth revision at which the password was checked."""
         host = str(call.connection.owner).rpartition(":")[0]
@@ -97,12 +100,29 @@ class _Login(Call):
             self._call.fail(answer)
         elif not self._logins.node.state.auth.enabled:
             self._call.fail(AUTH_NOT_ENABLED)
-        elif not self._logins.queue.enter(self._source, self._check, self._now_ms):
+        elif not self._logins.queue.enter(self._source, self._take_turn, self._now_ms):
             self._call.fail(TOO_MANY_REQUESTS)
+
+    def abort(self) -> None:
+        """End the login with an internal error, and let the next attempt of its series begin."""
+        self._end_turn(is_right=None)
+        self._call.abort()
 
     @property
     def _now_ms(self) -> int:
         return self._logins.node.now_ms
+
+    def _take_turn(self) -> None:
+        self._has_turn = True
+        if self._logins.passwords.boundary.run(self, self._check) is FAILED:
+            self.abort()
+
+    def _end_turn(self, *, is_right: bool | None) -> int:
+        """Return how many attempts of the series have failed in a row."""
+        if not self._has_turn:
+            return 0
+        self._has_turn = False
+        return self._logins.queue.checked(self._source, is_right=is_right, now_ms=self._now_ms)
 
     def _check(self) -> None:
         """Compare the password in a helper thread."""
@@ -120,20 +140,18 @@ class _Login(Call):
                 return AUTH_FAILED
             return None if signed is None else signed.sign(name, revision)
 
-        if not logins.passwords.run(job, self._checked):
+        if not logins.passwords.run_for(self, job, self._checked):
             self._give_up(TOO_MANY_REQUESTS)
 
     def _give_up(self, failure: Failure) -> None:
         """End this login without a check."""
-        self._logins.queue.checked(self._source, is_right=None, now_ms=self._now_ms)
+        self._end_turn(is_right=None)
         if not self._call.over:
             self._call.fail(failure)
 
     def _checked(self, result: object) -> None:
         logins, call = self._logins, self._call
-        is_right = result != AUTH_FAILED
-        failures = logins.queue.checked(self._source, is_right=is_right, now_ms=self._now_ms)
-        if failures == FREE_FAILURES:
+        if self._end_turn(is_right=result != AUTH_FAILED) == FREE_FAILURES:
             logins.log.warn(
                 "wrong passwords: further attempts with this user name from this address are "
                 "slowed down, and not logged",

@@ -49,6 +49,7 @@ from net.store.files import wal_path
 from net.store.freeing import close_in_pieces
 from net.store.seal import Backup
 from net.store.store import Copy, Store, retire
+from net.transport.boundary import vital
 
 SNAPSHOT_PIECE_BYTES = 32 << 10
 SNAPSHOT_QUEUE_BYTES_MAX = 1 << 20
@@ -206,6 +207,7 @@ class Maintenance:
             self._log.warn("data-dir used by this member must be removed")
             self.on_removed()
 
+    @vital
     def ended(self, call: Call) -> None:
         """Discard a snapshot whose client has disconnected."""
         sending = self._sending.pop(call, None)
@@ -242,7 +244,7 @@ class Maintenance:
         for sending in list(self._sending.values()):
             stream = sending.call.stream
             while left and stream.queued_bytes < SNAPSHOT_QUEUE_BYTES_MAX:
-                if not self._send_piece(sending):
+                if sending.call.over or not self._send_piece(sending):
                     break
                 left -= 1
         return left < SNAPSHOT_PIECES
@@ -319,6 +321,7 @@ class Maintenance:
 
     # Defragment.
 
+    @vital
     def _defragment(self, call: Call) -> None:
         if self.is_receiving:
             text = "etcdserver: taking over a snapshot; try to defragment again"
@@ -389,6 +392,7 @@ class Maintenance:
 
     # Snapshot.
 
+    @vital
     def _snapshot(self, call: StreamCall) -> None:
         driver = self._driver
         if self.is_defragmenting:

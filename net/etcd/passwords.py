@@ -7,7 +7,9 @@ helper threads make them. They also import bcrypt, which a cluster without users
 from collections.abc import Callable
 
 from core.model.errors import UNKNOWN, Failure
+from net.etcd.calls import Call
 from net.event_loop.driver import Job
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary
 
 COST_MIN, COST_DEFAULT, COST_MAX = 4, 10, 31
 BYTES_MAX = 72
@@ -21,7 +23,8 @@ JOBS_WAITING_MAX = 1_000
 class PasswordJobs:
     """Work with passwords, for a helper thread of its own."""
 
-    def __init__(self, cost: int = COST_DEFAULT) -> None:
+    def __init__(self, cost: int = COST_DEFAULT, boundary: Boundary = NO_BOUNDARY) -> None:
+        self.boundary = boundary
         self.cost = cost
         """bcrypt's, of new passwords."""
         self.jobs: list[tuple[Job, Callable[[object], None]]] = []
@@ -40,6 +43,17 @@ class PasswordJobs:
         self._waiting += 1
         self.jobs.append((Job("password", job), done))
         return True
+
+    def run_for(
+        self, call: Call, job: Callable[[], object], then: Callable[[object], None]
+    ) -> bool:
+        """Do as `run`, for a request: a fault in `job` or `then` aborts it."""
+
+        def done(result: object) -> None:
+            if result is FAILED or self.boundary.run(call, then, result) is FAILED:
+                call.abort()
+
+        return self.run(*self.boundary.job(call, job, done))
 
     def take(self) -> list[tuple[Job, Callable[[object], None]]]:
         """Return the jobs to submit, each with a callback for its result."""

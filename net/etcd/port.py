@@ -13,6 +13,7 @@ answer a ping.
 
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
+from functools import partial
 from time import perf_counter_ns
 from typing import Any, Protocol
 
@@ -42,6 +43,7 @@ from net.observe.metrics import Metrics
 from net.observe.slow_requests import SlowLog
 from net.store.errors import StoreClosed
 from net.transport.application import Codec
+from net.transport.boundary import FAILED
 from net.transport.http1 import Http1Exchange, Http1Pending, Http1Request, Http1Response
 from net.transport.listen import PeerInfo, Role
 from net.transport.syncer import HelperJobs, HelperSync, password_thread, threads
@@ -169,6 +171,7 @@ class ClientPort:
         """Sends the output of `dirty` at once: the leader must not wait for the end of a turn."""
         self._driver = driver
         self._services = services
+        self.boundary = services.boundary
         self._maintenance = maintenance
         self._cluster = cluster
         self._encoder = encoder
@@ -481,8 +484,9 @@ class ClientPort:
                     # The client disconnected in this turn, before the core was told.
                     continue
                 assert isinstance(call, WatchCall), "INV-TOKEN"
-                call.notify(encoder, message)
-                if not stream.blocked:
+                if self.boundary.run(call, call.notify, encoder, message) is FAILED:
+                    self._services.abort(call)
+                elif not stream.blocked:
                     self._hold_back(call)
         if io.ended:
             for stream, failure in io.ended:
@@ -500,20 +504,25 @@ class ClientPort:
             assert isinstance(token, Call), "INV-TOKEN"
             if token.over:
                 continue
-            token.settle(encoder, answer)
+            if self.boundary.run(token, token.settle, encoder, answer) is FAILED:
+                self._services.abort(token)
+                continue
             if type(answer) in SLICED:
                 self._tally.answered(answer, now_ms - token.began_ms)
             if type(token) is StreamCall:
                 self._hold_back(token)
             elif type(token) is Call and token.began_ms < slow_ms:
-                self._slow.answered(
-                    token.stream.path.decode("ascii", "replace"),
-                    token.request,
-                    remote=str(token.connection.owner),
-                    began_ms=token.began_ms,
-                    now_ms=now_ms,
-                )
+                self.boundary.run(token, self._tell_slow_answer, token, now_ms)
         faultpoint("answer.after")
+
+    def _tell_slow_answer(self, call: Call, now_ms: int) -> None:
+        self._slow.answered(
+            call.stream.path.decode("ascii", "replace"),
+            call.request,
+            remote=str(call.connection.owner),
+            began_ms=call.began_ms,
+            now_ms=now_ms,
+        )
 
     def _hold_back(self, call: Call) -> None:
         full = call.connection.pending_bytes > CONNECTION_BYTES_HIGH
@@ -635,7 +644,8 @@ class ClientPort:
             # Requests of the member itself, of whatever class, have no stream and no message.
             if isinstance(token, Call) and not token.over and hasattr(token, "request"):
                 path = token.stream.path.decode("ascii", "replace")
-                self._slow.applied(path, token.request, took_ms=took_ms, now_ms=now_ms)
+                tell = partial(self._slow.applied, took_ms=took_ms, now_ms=now_ms)
+                self.boundary.run(token, tell, path, token.request)
 
 
 def _has_room(call: Call) -> bool:

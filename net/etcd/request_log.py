@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from core.model.errors import CANCELED
+from core.model.errors import CANCELED, INTERNAL_ERROR
 from net.etcd.calls import AnyConnection, AnyStream, Call
 from net.etcd.services import Services
 from net.observe import duration
@@ -46,7 +46,7 @@ class LoggedServices(Services):
         call = stream.state
         super().cancelled(connection, stream)
         if isinstance(call, Call) and isinstance(call.connection, _Logged):
-            call.connection.log(CANCELED)
+            self.boundary.run(call, call.connection.log, CANCELED)
 
     def _logged(self, connection: AnyConnection, stream: AnyStream, message: bytes) -> Any:
         return _Logged(connection, stream, message, self._request_log, self._now_us)
@@ -91,6 +91,8 @@ class _Logged:
     def fail(self, stream: AnyStream, code: int, text: str) -> None:
         """End a request with an error status."""
         self._connection.fail(stream, code, text)
+        if (code, text) == INTERNAL_ERROR:
+            self._message = b""  # Describing it may be what has failed.
         self.log(code, error=text)
 
     def log(self, code: int, size_bytes: int | None = None, error: str | None = None) -> None:

@@ -71,6 +71,7 @@ from net.event_loop.driver import DriverInput
 from net.http2.stream import Head, Kind
 from net.observe.metrics import Metrics, RpcMetrics
 from net.pb import rpc_pb2 as pb
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, vital
 
 TOKEN_WAIT_MS = 5_000
 """How long a request waits until this member has applied the login of its token."""
@@ -134,7 +135,9 @@ class Services:
         watch_jitter_ms_max: int,
         lease_ttl_s_min: int = LEASE_TTL_S_MIN,
         bits: Callable[[int], int] = randbits,
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
+        self.boundary = boundary
         self.inputs: list[DriverInput] = []
         self.now_ms = 0
         self.is_mute = False
@@ -219,6 +222,21 @@ class Services:
         self._begin(method, call, message)
 
     def _begin(self, method: Method, call: Call, message: bytes) -> None:
+        if self.boundary.run(call, self._dispatch, method, call, message) is FAILED:
+            self.abort(call)
+
+    @vital
+    def abort(self, call: Call) -> None:
+        """End a request with an internal error, and release what the member keeps for it."""
+        # What it has left for the core may lack its user.
+        self.inputs[:] = [each for each in self.inputs if getattr(each, "token", None) is not call]
+        if (series := self._series.get(call)) is not None:
+            series.abort()
+        else:
+            self._end(call)
+            call.abort()
+
+    def _dispatch(self, method: Method, call: Call, message: bytes) -> None:
         try:
             if self.credentials is None:
                 method.begin(self, method, call, message)
@@ -267,6 +285,10 @@ class Services:
         self._take_message(call, message)
 
     def _take_message(self, call: WatchCall | KeepAliveCall, message: bytes) -> None:
+        if self.boundary.run(call, self._dispatch_message, call, message) is FAILED:
+            self.abort(call)
+
+    def _dispatch_message(self, call: WatchCall | KeepAliveCall, message: bytes) -> None:
         who: Identity | Failure = ANONYMOUS
         if self.credentials is not None:
             found = self.credentials.identify(call.connection.owner, call.stream.headers)
@@ -364,7 +386,7 @@ class Services:
         call.end()
         is_late = 0 < stream.deadline_ms <= connection.now_ms
         call.metrics.ended(DEADLINE_EXCEEDED if is_late else CANCELED, call.began_ms)
-        if _proposes(stream.method, call):
+        if stream.method.name in _PROPOSING and call.metrics is not self._metrics.readonly_txn:
             self._metrics.proposals_failed_total += 1
         self._end(call)
 
@@ -408,14 +430,16 @@ class Services:
     def ended(self, call: WatchCall, failure: Failure) -> None:
         """End a Watch stream that the core has closed."""
         self.watch_calls.pop(call, None)
-        call.fail(failure)
+        if self.boundary.run(call, call.fail, failure) is FAILED:
+            self.abort(call)
 
     def _end(self, call: Call) -> None:
         if isinstance(call, WatchCall):
             if self.watch_calls.pop(call, call) is None:
                 self.inputs.append(WatchClosed(call.watch_stream))
         elif (series := self._series.pop(call, None)) is not None:
-            series.cancelled()
+            if self.boundary.run(call, series.cancelled) is FAILED:
+                series.abort()
         elif isinstance(call, StreamCall):
             self.inputs.append(Abandoned(call))
             self._administration.ended(call)
@@ -624,13 +648,6 @@ _PROPOSING = frozenset(
     )
 )
 """Unary methods whose requests enter the log, except read-only transactions."""
-
-
-def _proposes(method: Method, call: Call) -> bool:
-    """Whether an unanswered request is a proposal under way."""
-    if method.name != _KV + "Txn":
-        return method.name in _PROPOSING
-    return not is_readonly(decode.txn_command(pb.TxnRequest.FromString(call.request)))
 
 
 _Begin = Callable[[Services, Method, Call, bytes], None]

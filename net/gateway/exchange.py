@@ -9,15 +9,16 @@ from __future__ import annotations
 import json
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVarTuple
 
-from core.model.errors import INVALID_ARGUMENT, RESOURCE_EXHAUSTED
+from core.model.errors import INTERNAL_ERROR, INVALID_ARGUMENT, RESOURCE_EXHAUSTED
 from net.concurrency.calls import PATIENT
 from net.gateway.answers import SLICE_BYTES, pieces_of, text_of
 from net.gateway.body import Body
 from net.gateway.requests import WrongJsonError
 from net.gateway.routes import Route
 from net.http2.stream import Kind
+from net.transport.boundary import FAILED, Entrance
 from net.transport.http1 import Http1Response, Http1Writer
 
 if TYPE_CHECKING:
@@ -42,6 +43,8 @@ PIECE_BYTES: Final = 16 << 10
 
 MESSAGES_PER_TURN: Final = 32
 """Limit of a stream's messages that are passed on per turn."""
+
+Ts = TypeVarTuple("Ts")
 
 InThread = Callable[[Callable[[], object], Callable[[object], None]], None]
 """Runs a function in a helper thread, and passes its result on in a later turn."""
@@ -120,6 +123,10 @@ class Exchange:
 
     def receive(self, piece: bytes) -> None:
         """Take the next piece of the body. A stream's messages are passed on as they come."""
+        if not self._is_ending:
+            self._guarded(self._receive, piece)
+
+    def _receive(self, piece: bytes) -> None:
         self._body.take(piece)
         if self._body.held_bytes > 2 * self._message_bytes_max + _BODY_BYTES_MORE:
             self._refuse_size(self._body.held_bytes)
@@ -128,15 +135,25 @@ class Exchange:
 
     def received(self) -> None:
         """Begin a call with one request message, or half-close a stream."""
+        self._guarded(self._received)
+
+    def _received(self) -> None:
         self._is_received = True
         if self.kind is Kind.BIDI:
             if not self._is_reading:
                 self._services.half_closed(self, self)
         elif self._body.is_long:
             # As long as this takes, the loop gets its turns between those of the helper thread.
-            self._in_thread(self._body.only, self._begin_call)
+            boundary = self._services.boundary
+            self._in_thread(*boundary.job(Entrance.GATEWAY, self._body.only, self._parsed))
         else:
             self._begin_call(self._body.only())
+
+    def _parsed(self, message: object) -> None:
+        if message is FAILED:
+            self._abort()
+        else:
+            self._guarded(self._begin_call, message)
 
     def _begin_call(self, message: object) -> None:
         if self._writer is None:
@@ -187,7 +204,25 @@ class Exchange:
         """Answer a request that does not reach the services, or does no longer."""
         if self.state is not None:
             self._services.cancelled(self, self)
+        self._body.drop()
         self.fail(self, code, text)
+
+    def _guarded(self, work: Callable[[*Ts], object], *args: *Ts) -> None:
+        if self._services.boundary.run(Entrance.GATEWAY, work, *args) is FAILED:
+            self._abort()
+
+    def _abort(self) -> None:
+        """End the request with an internal error, also in the middle of its answer."""
+        self._answers.clear()
+        self._is_ending = self._is_reading = False
+        if self._has_begun and self._writer is not None:
+            if self.state is not None:
+                self._services.cancelled(self, self)
+            # No JSON parser takes an answer that is cut off and followed by this line.
+            self._writer.write(f'\n{{"error":{_error(*INTERNAL_ERROR)}}}\n'.encode())
+            self._finish()
+        else:
+            self._refuse(*INTERNAL_ERROR)
 
     # The call's connection, as the services see it.
 
@@ -208,6 +243,9 @@ class Exchange:
 
     def respond(self, _: object, message: bytes) -> None:
         """Answer a unary request."""
+        self._guarded(self._respond, message)
+
+    def _respond(self, message: bytes) -> None:
         if len(message) >= SLICE_BYTES and self._route.has_lists:
             self.respond_parts(self, (message,), len(message))
         elif self._writer is not None:
@@ -226,6 +264,9 @@ class Exchange:
 
     def send(self, _: object, message: bytes) -> None:
         """Send one message of a stream, as a line."""
+        self._guarded(self._send, message)
+
+    def _send(self, message: bytes) -> None:
         if (len(message) >= SLICE_BYTES and self._route.has_lists) or self._answers:
             self.send_parts(self, (message,), len(message))
         elif self._writer is not None:
@@ -246,7 +287,7 @@ class Exchange:
     def fail(self, _: object, code: int, text: str) -> None:
         """End the request with an error."""
         writer = self._writer
-        if writer is None:
+        if writer is None or self._is_ending:
             return
         is_stream = self.kind is not Kind.UNARY and self._is_told
         if not is_stream:
@@ -267,6 +308,12 @@ class Exchange:
 
     def pump(self) -> bool:
         """Convert more of a long body or answer; return false if the client has no room for it."""
+        has_moved = self._services.boundary.run(Entrance.GATEWAY, self._pump)
+        if has_moved is FAILED:
+            self._abort()
+        return has_moved is not False
+
+    def _pump(self) -> bool:
         if self._is_reading:
             self._pass_on()
             if not self._answers:

@@ -194,7 +194,9 @@ class Outbound(Generic[M]):
         self._end(stream, OK_TRAILERS)
 
     def fail(self, stream: Stream[M], code: int, text: str) -> None:
-        """End a stream with an error status, after its queued messages."""
+        """End a stream with an error status, after its queued messages, unless it has an end."""
+        if stream.ending is not None:
+            return
         make = trailers_only if stream.sending == UNSENT else trailers
         self._end(stream, make(code, text))
 

@@ -291,6 +291,8 @@ class Metrics:
     batch_commands: Histogram = attrs.field(factory=lambda: Histogram(doubling(1, 13)))
     log_lines_lost_total: int = 0
     peer_frames_refused_total: int = 0
+    internal_errors: dict[str, int] = attrs.field(factory=dict[str, int], kw_only=True)
+    """By entrance; `net.transport.boundary` counts them."""
     slow_requests_total: int = attrs.field(default=0, kw_only=True)
     uncompacted_revisions: int = attrs.field(default=0, kw_only=True)
     history_bytes: int = attrs.field(default=0, kw_only=True)

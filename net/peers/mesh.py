@@ -52,6 +52,7 @@ from net.peers.limits import (
 )
 from net.peers.links import Arrivals
 from net.transport.application import Codec
+from net.transport.boundary import vital
 from net.transport.listen import PeerInfo
 
 _ALREADY = "there is a connection already"
@@ -258,6 +259,7 @@ class Mesh:
             return refused
         return self._greeting(hello.sender)
 
+    @vital
     def opened(self, connection: PeerConnection) -> None:
         """Make this connection the member's link, in place of an older one."""
         self._strangers.pop(connection, None)
@@ -296,6 +298,7 @@ class Mesh:
         """Report a round-trip time."""
         self._arrivals.measured(connection.peer, round_trip_us)
 
+    @vital
     def ended(self, connection: PeerConnection) -> None:
         """Handle the end of a connection, and schedule the next attempt."""
         self._strangers.pop(connection, None)
@@ -423,6 +426,7 @@ class Mesh:
         if self.greeter is not None:
             self._forgotten(None)
 
+    @vital
     def _forgotten(self, by: Contact | None) -> None:
         """Restart with an empty directory: the cluster has accepted another one as this member."""
         assert self.greeter is not None, "INV-INCARNATION-COUNTED"

@@ -100,6 +100,11 @@ class Http1Pending:
         if self._then is not None:
             self._then(response)
 
+    def abort(self) -> None:
+        """Answer with an internal error, unless the request has its answer."""
+        if self._response is None:
+            self.answer(internal_error())
+
     def when_answered(self, then: Callable[[Http1Response], None]) -> None:
         """Call `then` with the answer, at once if it is there. Only the connection uses this."""
         self._then = then
@@ -172,6 +177,12 @@ Open = Callable[[Http1Request], Http1Exchange | None]
 def not_found() -> Http1Response:
     """Return Go's answer for a path that is not served."""
     return _error(404, "404 page not found\n")
+
+
+def internal_error() -> Http1Response:
+    """Return the answer to a request that failed by a bug, in the form of control's errors."""
+    body = b'{"error":"internal error; the log of this member has details"}'
+    return Http1Response(500, body, "application/json")
 
 
 def method_not_allowed(allowed: str = "GET") -> Http1Response:

@@ -27,6 +27,7 @@ import trio
 
 from net.observe.telemetry import DEBUG, Logger
 from net.transport.application import Application as Application, Codec as Codec
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance, vital
 from net.transport.deadline_scan import DeadlineScan
 from net.transport.http1 import Http1Connection
 from net.transport.listen import PeerInfo, Role
@@ -68,6 +69,7 @@ WAIT_S_MAX: Final = 3600.0
 _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _TLS_RECORD: Final = b"\x16\x03"
 _NOTHING: Final = memoryview(b"")
+_INTERNAL_ERROR: Final = "internal error"
 
 
 @attrs.define(eq=False)
@@ -96,6 +98,16 @@ class Connection:
         codec_ms = 0 if self.codec is None else self.codec.next_deadline_ms
         return 0 if self.is_closed else self.deadline_ms or codec_ms
 
+    @property
+    def entrance(self) -> Entrance:
+        """Where a fault of its codec is counted."""
+        role, is_http1 = self.link.peer.role, isinstance(self.codec, Http1Connection)
+        if role is Role.PEER:
+            return Entrance.CONTROL if is_http1 else Entrance.PEER
+        if role is Role.GUEST:
+            return Entrance.JOIN
+        return Entrance.HTTP if is_http1 else Entrance.GRPC
+
 
 class Reactor:
     """Serves one application on one set of sockets until `stop` is complete."""
@@ -108,7 +120,10 @@ class Reactor:
         *,
         now_ms: Callable[[], int],
         date: Callable[[], str] | None = None,
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
+        """A fault in a codec that `boundary` absorbs closes its connection."""
+        self._boundary = boundary
         self._sockets = sockets
         self._application = application
         self._log = log
@@ -290,7 +305,11 @@ class Reactor:
                 self._flush(connection)
                 self._sweeps.expect(now_ms)
             if what != WRITE and not connection.is_closed:
-                received += self._receive(connection, now_ms)
+                size = self._boundary.run(connection, self._receive, connection, now_ms)
+                if size is FAILED:
+                    self._lost(connection, _INTERNAL_ERROR)
+                    continue
+                received += size
                 touched[connection] = None
                 if received > TURN_BYTES_MAX or application.is_full:
                     self._unread = ready[at + 1 :]
@@ -442,6 +461,10 @@ class Reactor:
         self._feed(connection, codec, data, now_ms)
 
     def _flush(self, connection: Connection) -> None:
+        if self._boundary.run(connection, self._send, connection) is FAILED:
+            self._lost(connection, _INTERNAL_ERROR)
+
+    def _send(self, connection: Connection) -> None:
         """Send the codec's output while the socket accepts it, up to `SEND_BYTES_MAX`."""
         codec, unsent = connection.codec, connection.unsent
         if codec is None or connection.is_lingering or connection.is_closed:
@@ -520,11 +543,13 @@ class Reactor:
         for connection in over:
             if connection.codec is None or connection.deadline_ms:
                 self._lost(connection, "timed out")
+            elif self._boundary.run(connection, connection.codec.tick, now_ms) is FAILED:
+                self._lost(connection, _INTERNAL_ERROR)
             else:
-                connection.codec.tick(now_ms)
                 self._again[connection] = None
         return bool(over) or self._sweeps.has_more
 
+    @vital
     def _lost(self, connection: Connection, reason: str) -> None:
         """Drop a connection without sending more; the codec ends its streams."""
         if connection.is_closed:
@@ -535,6 +560,7 @@ class Reactor:
         if codec is not None and not connection.is_lingering:
             self._end(codec)
 
+    @vital
     def _end(self, codec: Codec) -> None:
         """Tell a codec that its connection is closed in both directions."""
         self._by_codec.pop(codec, None)

@@ -17,6 +17,7 @@ from core.model.keys import span_end
 from core.node import Node
 from net.etcd.maintenance import DoctorRequest
 from net.pb import doctor_pb2 as pb
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.doctor.census import Census
 from server.doctor.examiner import Examiner
@@ -40,7 +41,9 @@ class DoctorService:
         history: History,
         nursery: trio.Nursery,
         wake: Callable[[], None],
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
+        self._boundary = boundary
         self._node = node
         self._examiner = examiner
         self._history = history
@@ -55,7 +58,8 @@ class DoctorService:
         if request.path == VITALS_PATH:
             return document(to_json(self._examiner.vitals()))
         pending, is_day = Http1Pending(), request.query.get("history") == ["day"]
-        if self._start(self._pages, partial(self._page, pending, is_day)):
+        work = partial(self._page, pending, is_day)
+        if self._start(self._pages, work, Entrance.HTTP, pending.abort):
             return pending
         text = b"Too many requests wait for this page. Try again in a few seconds.\n"
         return Http1Response(HTTPStatus.TOO_MANY_REQUESTS, text)
@@ -69,12 +73,19 @@ class DoctorService:
         else:
             asked.call.fail(asked.refusal)
             return
-        if not self._start(self._calls, work):
+        if not self._start(self._calls, work, asked.call.entrance, asked.call.abort):
             asked.call.fail(TOO_MANY_REQUESTS)
 
-    def _start(self, places: trio.Semaphore, work: Callable[[], Awaitable[None]]) -> bool:
+    def _start(
+        self,
+        places: trio.Semaphore,
+        work: Callable[[], Awaitable[None]],
+        entrance: Entrance,
+        abort: Callable[[], None],
+    ) -> bool:
         async def run() -> None:
-            await work()
+            if await self._boundary.wait(entrance, work()) is FAILED:
+                abort()
             places.release()
             self._wake()
 

@@ -29,7 +29,7 @@ import attrs
 import trio
 
 from core.model.answers import Answer
-from core.model.errors import Failure
+from core.model.errors import INTERNAL_ERROR, INVALID_ARGUMENT, Failure
 from net.disk import Disk, RealDisk
 from net.etcd.calls import Call
 from net.etcd.encode import Encoder
@@ -39,7 +39,8 @@ from net.peers.hello import Contact
 from net.peers.identity import speaks_for
 from net.store.errors import StoreError
 from net.store.sql import query
-from net.transport.http1 import Http1Pending, Http1Request, Http1Response
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
+from net.transport.http1 import Http1Pending, Http1Request, Http1Response, internal_error
 from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Role, listen
 from server.configuration.clustering import KnownMember
 from server.configuration.config import Config
@@ -171,6 +172,15 @@ class OwnRequest(Call):
             self.over = True
             self._then(failure)
 
+    @property
+    def entrance(self) -> Entrance:
+        """Always control."""
+        return Entrance.CONTROL
+
+    def abort(self) -> None:
+        """Take an internal error."""
+        self.fail(INTERNAL_ERROR)
+
 
 @attrs.define(eq=False)
 class _Waiting:
@@ -191,7 +201,9 @@ class Control:
         wake: Callable[[], None],
         in_thread: Callable[[Callable[[], Http1Response]], Awaitable[Http1Response]],
         disk: Disk | None = None,
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
+        self.boundary = boundary
         self._member = member
         self._disk = disk
         self._config = config
@@ -366,12 +378,18 @@ class Control:
     def _ask(self, method: str, message: bytes, then: Callable[[bytes], Fields]) -> Http1Pending:
         pending = Http1Pending()
 
+        def respond(answer: bytes | Failure) -> None:
+            if not isinstance(answer, Failure):
+                pending.answer(document(then(answer)))
+            elif answer.code == INVALID_ARGUMENT:
+                pending.answer(fault(answer.text, HTTPStatus.BAD_REQUEST))
+            else:
+                pending.answer(fault(answer.text, HTTPStatus.SERVICE_UNAVAILABLE))
+
         def settled(answer: bytes | Failure) -> None:
             self._waiting = [each for each in self._waiting if each.pending is not pending]
-            if isinstance(answer, Failure):
-                pending.answer(fault(answer.text, HTTPStatus.SERVICE_UNAVAILABLE))
-            else:
-                pending.answer(document(then(answer)))
+            if answer == INTERNAL_ERROR or self.boundary.run(question, respond, answer) is FAILED:
+                pending.abort()
 
         question = OwnRequest(settled)
         self._waiting.append(_Waiting(question, pending, self._now_ms() + ASK_MS_MAX))
@@ -412,8 +430,8 @@ class Control:
             while self._sql:
                 work, pending = self._sql.popleft()
                 if pending.is_wanted:
-                    response = await self._in_thread(work)
-                    pending.answer(response)
+                    response = await self.boundary.wait(Entrance.CONTROL, self._in_thread(work))
+                    pending.answer(internal_error() if response is FAILED else response)
                     self._wake()
 
 

@@ -21,11 +21,13 @@ from net.event_loop.metric_updates import sizes_of
 from net.event_loop.outbox import progress_of
 from net.observe.metrics import Metrics
 from net.store.batch import Identity
+from net.transport.boundary import FAILED, Entrance
 from net.transport.http1 import (
     Http1Exchange,
     Http1Pending,
     Http1Request,
     Http1Response,
+    internal_error,
     method_not_allowed,
     not_found,
 )
@@ -108,6 +110,20 @@ class HttpEndpoint:
 
     def answer(self, request: Http1Request, peer: PeerInfo) -> Http1Response | Http1Pending | None:
         """Answer one request, at once or after a linearizable read."""
+        entrance = self._entrance(request, peer)
+        answered = self._services.boundary.run(entrance, self._answer_any, request, peer)
+        return internal_error() if answered is FAILED else answered
+
+    def _entrance(self, request: Http1Request, peer: PeerInfo) -> Entrance:
+        if peer.role is Role.GUEST:
+            return Entrance.JOIN
+        if peer.role is Role.PEER or request.path.startswith("/control/"):
+            return Entrance.CONTROL
+        return Entrance.GATEWAY if self._is_for_gateway(request, peer) else Entrance.HTTP
+
+    def _answer_any(
+        self, request: Http1Request, peer: PeerInfo
+    ) -> Http1Response | Http1Pending | None:
         if peer.role not in _FOR_CLIENTS:
             return self._answer(request, peer)
         refusal = self._access.refusal(request, is_secure=peer.is_secure)
@@ -152,9 +168,13 @@ class HttpEndpoint:
             return self._probed(probe, None)
         pending = Http1Pending()
 
-        def then(succeeded: bool) -> None:
+        def answer(succeeded: bool) -> None:
             error = None if succeeded else "context deadline exceeded"
             pending.answer(self._probed(probe, error))
+
+        def then(succeeded: bool) -> None:
+            if self._services.boundary.run(Entrance.HTTP, answer, succeeded) is FAILED:
+                pending.abort()
 
         self.port.ask_barrier(then, self._services.now_ms + BARRIER_MS)
         return pending

@@ -180,6 +180,11 @@ class Exposition(Collector):
             ("server_id", "alarm_type"),
             (((f"{member:x}", alarm), n) for (member, alarm), n in metrics.alarms.items()),
         )
+        yield _labelled(
+            ("trine_internal_errors_total", "counter", "Requests that failed by a bug of Trine."),
+            ("entrance",),
+            (((entrance,), n) for entrance, n in metrics.internal_errors.items()),
+        )
 
     def _rpcs(self) -> Iterator[Metric]:
         rows = list(self.metrics.rpc.values())

@@ -24,6 +24,7 @@ from core.model.operations import Barrier
 from core.node import Node
 from net.etcd.calls import Call
 from net.etcd.encode import Encoder
+from net.transport.boundary import vital
 
 ASK_S_MAX: Final = 10.0
 NOT_UPGRADED: Final = Failure(
@@ -105,6 +106,7 @@ class _Awaited(Call):
         self.answer: Answer = TIMED_OUT
         self.answered = trio.Event()
 
+    @vital
     def settle(self, encoder: Encoder, answer: Answer) -> None:
         """Take the core's answer."""
         self.over = True

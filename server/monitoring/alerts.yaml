@@ -249,6 +249,14 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail.'
           description: Run trine doctor.
 
+      - alert: TrineInternalErrors
+        expr: |
+          sum by (job, instance) (increase(trine_internal_errors_total{job="trine"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Requests to {{ $labels.instance }} have met a bug of Trine. They failed, and the member goes on.'
+          description: Report the lines "internal error" of its log.
+
       - alert: TrineWatchersBehind
         expr: |
           etcd_debugging_mvcc_slow_watcher_total{job="trine"} > 0

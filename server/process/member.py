@@ -1,7 +1,7 @@
 """Runs one member: creates its parts, starts and stops them in order, in one nursery.
 
-This is the one place that catches unforeseen exceptions: it logs them and ends the process with
-exit code 1, and the next start recovers. The system below the parts is in
+Unforeseen exceptions that `net.transport.boundary` does not absorb come here: it logs them and ends
+the process with exit code 1, and the next start recovers. The system below the parts is in
 `server/process/platform.py`.
 """
 
@@ -34,6 +34,7 @@ from net.observe.telemetry import DEBUG, Logger
 from net.peers.hello import Contact
 from net.store.encrypted_disk import EncryptedDisk
 from net.store.errors import StoreError
+from net.transport.boundary import Boundary
 from net.transport.listen import ListenError
 from net.transport.reactor import Reactor
 from net.transport.tls import TlsConfigError
@@ -126,7 +127,9 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
         sockets.close()
         raise
     port, endpoint = _port(config, opened, metrics, log, ground)
-    reactor = Reactor(sockets, port, log, now_ms=ground.now_ms, date=ground.date)
+    reactor = Reactor(
+        sockets, port, log, now_ms=ground.now_ms, date=ground.date, boundary=port.boundary
+    )
     port.flush = reactor.flush
     port.start(sockets.wake)
     endpoint.reactor = reactor
@@ -268,7 +271,8 @@ def _port(
         lambda urls: member_id(urls, str(ground.bits(64))),
         metrics,
     )
-    maintenance = _maintenance(config, driver, cluster, encoder, log, ground)
+    boundary = Boundary(log, metrics.internal_errors)
+    maintenance = _maintenance(config, driver, cluster, encoder, log, ground, boundary)
     make_services: Callable[..., Services] = Services
     if log.enabled(DEBUG):
         make_services = partial(LoggedServices, log, ground.now_us)
@@ -281,6 +285,7 @@ def _port(
             election_ms=config.election_ms, heartbeat_ms=config.heartbeat_ms
         ),
         bits=ground.bits,
+        boundary=boundary,
     )
     endpoint = HttpEndpoint(
         driver,
@@ -332,6 +337,7 @@ def _maintenance(
     encoder: Encoder,
     log: Logger,
     ground: Platform,
+    boundary: Boundary,
 ) -> Maintenance:
     where, settings = ground.directory(config), config.authentication
     signer = None
@@ -352,6 +358,7 @@ def _maintenance(
         log,
         bits=ground.bits,
         bcrypt_cost=settings.bcrypt_cost,
+        boundary=boundary,
     )
     return Maintenance(
         driver,

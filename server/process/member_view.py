@@ -98,6 +98,7 @@ class ControlServices:
             wake=wake,
             in_thread=ground.in_thread,
             disk=ground.directory(config).disk,
+            boundary=port.boundary,
         )
         self._bulletin = ClusterFiles(
             presence, config, log, tell=self.control.update_own, in_thread=ground.in_thread

@@ -89,4 +89,5 @@ class Monitor:
             refresh=endpoint.refresh,
         )
         history = self._instruments.history
-        return DoctorService(driver.node, examiner, history, self._nursery, endpoint.reactor.wake)
+        wake, boundary = endpoint.reactor.wake, endpoint.port.boundary
+        return DoctorService(driver.node, examiner, history, self._nursery, wake, boundary)

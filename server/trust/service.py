@@ -33,7 +33,8 @@ from core.management.tables import Token, TrustedKey
 from core.model.errors import NOT_ENOUGH_STARTED, UNAVAILABLE, UNHEALTHY
 from core.model.members import MemberRole
 from core.model.operations import MemberAdd
-from net.transport.http1 import Http1Pending, Http1Response
+from net.transport.boundary import FAILED, Boundary, Entrance
+from net.transport.http1 import Http1Pending, Http1Response, internal_error
 from server.http.control import TRUST, Control
 from server.http.documents import (
     Fields,
@@ -80,7 +81,9 @@ class TrustService:
 
     def start(self, control: Control) -> None:
         """Register the paths, and start the keeper."""
-        control.for_guests["/join"] = partial(self._begin, trio.Semaphore(WAITING_MAX), self._join)
+        begin = partial(self._begin, control.boundary)
+        guests = trio.Semaphore(WAITING_MAX)
+        control.for_guests["/join"] = partial(begin, Entrance.JOIN, guests, self._join)
         control.for_guests["/join/removed"] = lambda fields: document(
             {"removed": id_of(fields) in self._node.state.removed}
         )
@@ -94,11 +97,16 @@ class TrustService:
             ("list-keys", self._list_keys),
             ("revoke-key", self._revoke_key),
         ):
-            control.for_members[TRUST + name] = partial(self._begin, room, handler)
+            control.for_members[TRUST + name] = partial(begin, Entrance.CONTROL, room, handler)
         self._nursery.start_soon(self._keeper.run)
 
     def _begin(
-        self, room: trio.Semaphore, handler: _Handler, fields: Fields
+        self,
+        boundary: Boundary,
+        entrance: Entrance,
+        room: trio.Semaphore,
+        handler: _Handler,
+        fields: Fields,
     ) -> Http1Response | Http1Pending:
         if not room.value:
             return fault("too many requests are waiting", HTTPStatus.SERVICE_UNAVAILABLE)
@@ -106,7 +114,8 @@ class TrustService:
         pending = Http1Pending()
 
         async def answer() -> None:
-            pending.answer(await self._answer(handler, fields))
+            response = await boundary.wait(entrance, self._answer(handler, fields))
+            pending.answer(internal_error() if response is FAILED else response)
             room.release()
             self._parts.wake()
 

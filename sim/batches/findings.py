@@ -33,6 +33,7 @@ _CHECKS = {
     "INV-DURABLE-ON-DISK": ("raft-safety", "A member's disk keeps what it counts as durable."),
     "INV-READ-FRESH": ("linear", "A read index covers all that was committed before the read."),
     "INV-APPLY-AS-MODEL": ("linear", "A command changes what it would change in etcd."),
+    "INV-NO-INTERNAL-ERROR": ("liveness", "No request meets an exception in a member."),
     "INV-QUOTA": ("liveness", "A write is refused for space if and only if there is none."),
     "INV-SAME-TABLES": ("convergence", "A store holds the whole state at its index."),
     "INV-ACCOUNT-EXACT": ("convergence", "All members account the same size at an index."),

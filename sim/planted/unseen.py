@@ -10,6 +10,7 @@ from attrs import evolve
 
 from core import node
 from core.apply import machine
+from core.model.answers import Answer, DeleteAnswer
 from core.model.ids import MemberId
 from core.model.incremental import IncrementalJob, Steps
 from core.model.operations import Command, DeleteRange, Txn as CoreTxn
@@ -21,6 +22,7 @@ from core.mvcc.state import State
 from net.backup import etcd_snapshot
 from net.backup.facts import facts_in
 from net.disk import Disk
+from net.etcd.encode import Encoder
 from net.event_loop.driver import Driver
 from net.event_loop.driver_io import Io, PeerMessage
 from net.event_loop.outbox import Outbox
@@ -308,4 +310,23 @@ def old_heartbeats_confirm_new_reads() -> Generator[None]:
         confirm(self, member, self.newest)
 
     with swapped(ReadIndexRounds, "confirm", all_rounds):
+        yield
+
+
+@_bug(
+    "liveness/INV-NO-INTERNAL-ERROR",
+    script(ask(100, Put("k", "v")), ask(500, Delete("k")), members=1),
+    {"workload": "kv", "members": 1},
+    tier=2,
+)
+def deletions_cannot_be_rendered() -> Generator[None]:
+    """Encoding the answer to a deletion raises an exception, which the member survives."""
+    encode = Encoder.answer
+
+    def raising(self: Encoder, answer: Answer) -> bytes:
+        if isinstance(answer, DeleteAnswer):
+            raise KeyError(answer.deleted)
+        return encode(self, answer)
+
+    with swapped(Encoder, "answer", raising):
         yield

@@ -24,6 +24,7 @@ from net.journal.layout import decode_frame, frame_bytes
 from net.journal.scan import segment_path
 from net.observe.telemetry import INFO, Logger, Sink
 from net.raft.replicator import Entry, Replicator
+from net.transport.boundary import LOG_LINE
 from server.configuration.config import Config
 from server.process.member import EXIT_OK, run_member
 from server.process.platform import Running
@@ -104,6 +105,8 @@ class Machine:
     lines: deque[str] = field(factory=lambda: deque[str](maxlen=LINES_KEPT))
     fatal: str = ""
     """The last life's reason to end by itself, from its log; "" if it did not."""
+    internal_error: str = field(default="", init=False)
+    """The first exception that the boundary of any life absorbed, from the log; else ""."""
     journal: Journal | None = None
     """The journal of the current or last life."""
     when_power_goes: Callable[[], None] | None = None
@@ -420,6 +423,9 @@ class Machine:
             self.world.mark("plain directory encrypted")
         if "trine recover" in line:
             self.world.mark("recovery was named")
+        if LOG_LINE in line and not self.internal_error:
+            logged = json.loads(line)
+            self.internal_error = f"{logged['error']} in {logged['trace'][-1]}"
         if '"level":"fatal"' in line:
             told = cast(dict[str, str], json.loads(line))
             reason = told.get("reason") or told.get("error") or told["msg"]

@@ -360,7 +360,12 @@ class Tier2Cluster(Disks, Directories2):
     # The end of a run.
 
     def broken(self) -> AssertionError | None:
-        """Return the first broken invariant, or a member's end without a reason."""
+        """Return the first broken invariant, internal error, or member's end without a reason."""
+        for machine in self.machines:
+            if self.log.broken is None and machine.internal_error:
+                self.log.broken = AssertionError(
+                    f"INV-NO-INTERNAL-ERROR: member {machine.number}: {machine.internal_error}"
+                )
         if self.log.broken is None and self.faults:
             self.log.broken = AssertionError(self.faults[0])
         return self.truth.broken or self.log.broken

@@ -4,7 +4,7 @@ import json
 import subprocess
 import time
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from attrs import define, field
@@ -84,8 +84,9 @@ class Cluster:
 
     def kill(self) -> None:
         """Kill all running members."""
-        for member in self.members:
-            member.kill()
+        with ExitStack() as kills:
+            for member in self.members:
+                kills.callback(member.kill)
 
     def ctl(
         self, member: Member, *words: str, stdin: bytes | None = None, timeout_s: float = PATIENCE_S

@@ -83,6 +83,7 @@ CASES: list[tuple[str, str, Changes]] = [
     ("OpenFilesNearLimit", "healthy", {"process_open_fds": "90+0", "process_max_fds": "100+0"}),
     ("RequestsSlow", "healthy", {"trine_slow_requests_total": "0+11"}),
     ("RequestsFailing", "healthy", {'grpc_server_handled_total.*"Unavailable".*"Put"': "0+60"}),
+    ("InternalErrors", "healthy", {'trine_internal_errors_total.*"gateway"': "0+1"}),
     ("WatchersBehind", "healthy", {"etcd_debugging_mvcc_slow_watcher_total": "1+0"}),
 ]  # fmt: skip
 """The alerts that fire, a recording, and changes to the series of its first member."""
