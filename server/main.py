@@ -2,7 +2,7 @@
 
 Rule: a command is imported when it is called, so `trine --help` and `trine serve` load nothing of
 the others. Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration (nothing was
-tried).
+tried). `put`, `get`, `del` and `watch` have etcdctl's.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import os
 import sys
 from importlib import import_module
 from io import TextIOWrapper
+from keyword import iskeyword
 from typing import Final, NoReturn
 
 import click
@@ -32,9 +33,17 @@ _WITHOUT_DATA: Final = frozenset({"sim", "jepsen"})
 # These report system errors themselves: a member logs them, the simulator prints a traceback.
 _WITH_OWN_FAULTS: Final = frozenset({"serve", "sim", "jepsen"})
 
+_KV: Final = "server.cli.kv.commands"
+_SWITCHES: Final = frozenset({"--hex", "--insecure-skip-tls-verify"})
+"""The global flags of etcdctl that take no value."""
+
 # Name -> (module that has a click command of that name, one line for the list of commands).
 _COMMANDS: Final = {
     "serve": ("server.cli.serve", "Run a member."),
+    "put": (_KV, "Store a value under a key, like etcdctl put."),
+    "get": (_KV, "Print a key or a range of keys, like etcdctl get."),
+    "del": (_KV, "Delete a key or a range of keys, like etcdctl del."),
+    "watch": (_KV, "Print changes of keys as they happen, like etcdctl watch."),
     "status": ("server.cli.status", "Show the status of members, like etcdctl endpoint status."),
     "doctor": ("server.cli.doctor", "Say whether a cluster is well, and what to do if not."),
     "compact": ("server.cli.compact", "Free old versions of keys."),
@@ -76,7 +85,8 @@ class _Commands(click.Group):
         entry = _COMMANDS.get(cmd_name)
         if entry is None:
             return super().get_command(ctx, cmd_name)
-        command: object = getattr(import_module(entry[0]), cmd_name.replace("-", "_"))
+        function = f"{cmd_name}_" if iskeyword(cmd_name) else cmd_name.replace("-", "_")
+        command: object = getattr(import_module(entry[0]), function)
         assert isinstance(command, click.Command), f"{entry[0]} has no command {cmd_name}"
         return command
 
@@ -108,13 +118,30 @@ class _Commands(click.Group):
                     "write: trine serve " + " ".join(args),
                     ctx,
                 )
-        return super().parse_args(ctx, args)
+        return super().parse_args(ctx, _command_first(args))
+
+
+def _command_first(args: list[str]) -> list[str]:
+    """Move put, get, del or watch to the front: etcdctl takes its flags before the command too."""
+    place = 0
+    while place < len(args) and args[place].startswith("-"):
+        word = args[place]
+        if word in ("--", "-h", "--help", "--version"):
+            return args
+        takes_next = word == "-w" or (
+            word[1:2] == "-" and "=" not in word and word not in _SWITCHES
+        )
+        place += 2 if takes_next else 1
+    if place < len(args) and _COMMANDS.get(args[place], ("",))[0] == _KV:
+        return [args[place], *args[:place], *args[place + 1 :]]
+    return args
 
 
 @click.group(
     cls=_Commands,
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration.",
+    epilog="Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration. "
+    "put, get, del and watch have those of etcdctl.",
 )
 @click.version_option(TRINE_BUILD, message=f"trine %(version)s (etcd API {ETCD_VERSION})")
 @click.pass_context

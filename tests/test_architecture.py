@@ -44,7 +44,7 @@ CORE_CALLS_NEVER = {"open", "print", "input", "hash", "id", "eval", "exec", "flo
 OWNERS = {
     "apsw": {"net/store", "sim/environment", "sim/fuzzers", "sim/tier_2"},
     "bcrypt": {"net/etcd"},
-    "click": {"jepsen", "server", "server/cli", "sim", "sim/batches"},
+    "click": {"jepsen", "server", "server/cli", "server/cli/kv", "sim", "sim/batches"},
     "cronsim": {"server/backups"},
     "cryptography": {"net/encryption", "net/etcd", "server/trust"},
     "google": {
@@ -55,6 +55,7 @@ OWNERS = {
         "net/gateway",
         "net/observe",
         "server/cli",
+        "server/cli/kv",
         "sim/etcd_oracle",
         "sim/fuzzers",
     },

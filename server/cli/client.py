@@ -23,16 +23,27 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")
 
 import grpc
 
-from core.model.errors import AUTH_NOT_ENABLED
+from core.model.errors import AUTH_NOT_ENABLED, USER_WITHOUT_PASSWORD
 from net.observe import duration
 from net.pb import auth_pb2, rpc_pb2
 from net.transport.certificates import Kind, fault_in
 
 RECEIVE_BYTES_MAX: Final = (1 << 31) - 1
+_OPTION_MAX: Final = (1 << 31) - 1
 _AT_A_TIME: Final = 100
 """Below the 100 streams that some servers allow on a connection no request waits."""
 _REQUIRES_LEADER: Final = "hasleader", "true"
 """Metadata of etcd's client."""
+_INCONCLUSIVE: Final = frozenset(
+    (
+        grpc.StatusCode.UNAVAILABLE,
+        grpc.StatusCode.DEADLINE_EXCEEDED,
+        grpc.StatusCode.CANCELLED,
+        grpc.StatusCode.INTERNAL,
+        grpc.StatusCode.UNKNOWN,
+    )
+)
+"""How gRPC reports a timeout, a member that stops, and a connection or stream that breaks."""
 _COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])
 _ANSWER = TypeVar("_ANSWER")
 
@@ -46,6 +57,22 @@ class CallError(Exception):
         cause = self.__cause__
         return isinstance(cause, grpc.Call) and cause.code() == grpc.StatusCode.UNIMPLEMENTED
 
+    @property
+    def details(self) -> str:
+        """The text of the gRPC status alone; empty if there is none."""
+        cause = self.__cause__
+        return (cause.details() or "") if isinstance(cause, grpc.Call) else ""
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """Whether the call got no answer, so that it may or may not have had its effect."""
+        cause = self.__cause__
+        return (
+            isinstance(cause, grpc.Call)
+            and cause.code() in _INCONCLUSIVE
+            and self.details != USER_WITHOUT_PASSWORD.text
+        )
+
 
 @attrs.frozen
 class Access:
@@ -58,6 +85,10 @@ class Access:
     timeout_s: float
     login: tuple[str, str] | None = attrs.field(default=None, repr=False)
     """User name and password; None: the certificate names the user, or there are no users."""
+    dial_timeout_s: float = 2.0
+    """How long `dialed` waits for the first answer of a member."""
+    keepalive_s: tuple[float, float] | None = None
+    """After what silence a member is pinged, and how long its answer may take; None: no pings."""
 
     @property
     def has_certificates(self) -> bool:
@@ -78,6 +109,9 @@ class _Duration(click.ParamType[float]):
         if ns is None or ns <= 0:
             self.fail(f'"{value}" is not a duration: write 5s, 500ms or 1m30s.', param, ctx)
         return ns / duration.SECOND_NS
+
+
+DURATION: Final = _Duration()
 
 
 def _note(context: click.Context, option: click.Parameter, value: str | None) -> None:
@@ -151,7 +185,7 @@ def connection_options(command: _COMMAND, key_flag: str = "--key") -> _COMMAND:
         ),
         click.option(
             "--command-timeout",
-            type=_Duration(),
+            type=DURATION,
             default="5s",
             show_default=True,
             envvar="ETCDCTL_COMMAND_TIMEOUT",
@@ -179,7 +213,11 @@ def access_of(
         raise click.UsageError("--endpoints is empty: write for example 127.0.0.1:2379.")
     if (cert is None) != (key is None):
         raise click.UsageError("--cert and --key belong together: give both.")
-    return Access(listed, cacert, cert, key, command_timeout, _login())
+    login = _login()
+    for flag, texts in (("--endpoints", listed), ("--user or --password", login or ())):
+        if any("\ud800" <= char <= "\udfff" for text in texts for char in text):
+            raise click.UsageError(f"{flag} is not UTF-8, which gRPC requires.")
+    return Access(listed, cacert, cert, key, command_timeout, login)
 
 
 def _login() -> tuple[str, str] | None:
@@ -259,6 +297,11 @@ class Connection:
         with _told(access, endpoint):
             self._metadata = _token(access, channel)
 
+    @property
+    def endpoint(self) -> str:
+        """The member's address, as it was given."""
+        return self._endpoint
+
     def ask(self, method: str, request: bytes, decode: Callable[[bytes], _ANSWER]) -> _ANSWER:
         """Do the same as `call`."""
         return self.ask_each(method, [request], decode)[0]
@@ -313,6 +356,28 @@ def connected(access: Access, endpoint: str) -> Generator[Connection]:
         yield Connection(access, endpoint, channel)
 
 
+@contextmanager
+def dialed(access: Access, endpoint: str, *, needs_leader: bool) -> Generator[Connection]:
+    """Connect to a member that answers now, and knows a leader if it must. Raises CallError.
+
+    gRPC does not say whether a failed request was sent. So a request without effect goes first: if
+    that one fails, the caller may safely turn to another member.
+    """
+    with _channel(access, endpoint) as channel:
+        check = channel.unary_unary(
+            "/grpc.health.v1.Health/Check", request_serializer=_as_is, response_deserializer=_as_is
+        )
+        metadata = (_REQUIRES_LEADER,) if needs_leader else ()
+        try:
+            with _told(access, endpoint):
+                check(b"", timeout=access.dial_timeout_s, metadata=metadata)
+        except CallError as fault:
+            # A refusal, as by a learner or a server without this method, is an answer too.
+            if fault.is_inconclusive:
+                raise
+        yield Connection(access, endpoint, channel)
+
+
 def _token(access: Access, channel: grpc.Channel) -> tuple[tuple[str, str], ...]:
     """Log in, if there is a user; return the metadata for the next call on the channel."""
     if access.login is None:
@@ -358,7 +423,17 @@ def _channel(access: Access, endpoint: str) -> Generator[grpc.Channel]:
     options = [
         ("grpc.max_receive_message_length", RECEIVE_BYTES_MAX),
         ("grpc.enable_http_proxy", 0),
+        # Else a new channel inherits the backoff of an earlier one to the same member.
+        ("grpc.use_local_subchannel_pool", 1),
     ]
+    if access.keepalive_s is not None:
+        time_ms, timeout_ms = (min(int(1000 * s) + 1, _OPTION_MAX) for s in access.keepalive_s)
+        options += [
+            ("grpc.keepalive_time_ms", time_ms),
+            ("grpc.keepalive_timeout_ms", timeout_ms),
+            ("grpc.http2.ping_timeout_ms", timeout_ms),
+            ("grpc.http2.max_pings_without_data", 0),
+        ]
     if has_tls:
         credentials = grpc.ssl_channel_credentials(
             root_certificates=_pem(access.ca_file, "certificate"),

@@ -1,0 +1,1 @@
+"""`trine put`, `get`, `del` and `watch`, with the flags, output and exit codes of etcdctl."""

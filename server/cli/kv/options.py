@@ -1,0 +1,195 @@
+"""The flags that the four commands share, read as etcdctl reads them."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NoReturn, TypeVar
+
+import attrs
+import click
+
+from core.model.keys import prefix_end
+from server.cli.client import DURATION, Access, access_of, access_options, target_of
+from server.cli.kv.endings import CommandError, Exit
+from server.cli.kv.formats import FORMATS, Format
+from server.cli.kv.streams import printable
+
+INT64: Final = click.IntRange(-(1 << 63), (1 << 63) - 1)
+AFTER_DASHES: Final = f"{__name__}.after_dashes"
+"""Key in `Context.meta`: how many words follow `--`."""
+
+_ALL: Final = b"\0"
+"""As a key: the first one. As a range end: no end."""
+_KEEPALIVE_S_MIN: Final = 10.0
+"""As in Go's gRPC: servers close connections that ping more often than every 5 s."""
+_TRUTH: Final = {
+    **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True),
+    **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),
+}
+_EPILOG: Final = (
+    "Exit codes are etcdctl's: 0 success, 1 failure or unknown flag, 2 no connection, "
+    "4 unsupported value of a flag, 5 watch canceled, 128 wrong arguments."
+)
+_COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])
+
+
+class EtcdctlCommand(click.Command):
+    """A command that takes Go's spellings of flags, and ends with etcdctl's exit codes."""
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Name the exit codes."""
+        formatter.write_paragraph()
+        formatter.write_text(_EPILOG)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the words; `--prefix=true` and `-w=json` are taken too."""
+        end = args.index("--") if "--" in args else len(args)
+        ctx.meta[AFTER_DASHES] = len(args[end + 1 :])
+        switches = {
+            name
+            for param in self.params
+            if isinstance(param, click.Option) and param.is_flag
+            for name in param.opts
+        }
+        words = [each for word in args[:end] for each in _respelled(word, switches)]
+        try:
+            return super().parse_args(ctx, [*words, *args[end:]])
+        except click.NoSuchOption as fault:
+            hint = "A key or value that begins with a dash goes after --; see --help"
+            _end(ctx, Exit.ERROR, f"{fault.format_message()} {hint}")
+        except click.BadParameter as fault:
+            is_file = fault.param is not None and isinstance(fault.param.type, click.Path)
+            _end(ctx, Exit.BAD_ARGUMENTS if is_file else Exit.ERROR, fault.format_message())
+        except click.UsageError as fault:
+            _end(ctx, Exit.ERROR, fault.format_message())
+
+    def invoke(self, ctx: click.Context) -> object:
+        """Run the command; report an error in one line."""
+        try:
+            return super().invoke(ctx)
+        except CommandError as fault:
+            _end(ctx, fault.code, str(fault))
+        except click.UsageError as fault:
+            _end(ctx, Exit.BAD_ARGUMENTS, fault.format_message())
+        except KeyboardInterrupt:
+            sys.exit(Exit.INTERRUPTED)
+
+
+def _respelled(word: str, switches: set[str]) -> list[str]:
+    name, equals, value = word.partition("=")
+    if equals and name == "-w":
+        return [name, value]
+    if name in switches and value in _TRUTH:
+        return [name] if _TRUTH[value] else []
+    return [word]
+
+
+def _end(context: click.Context, code: Exit, sentence: str) -> NoReturn:
+    click.echo(printable(f"{context.command_path}: {sentence.removesuffix('.')}."), err=True)
+    sys.exit(code)
+
+
+def global_flag(*names: str, **settings: Any) -> Callable[[_COMMAND], _COMMAND]:
+    """Return an option that, as etcdctl's global flags do, also reads ETCDCTL_<NAME>."""
+    variable = "ETCDCTL_" + names[0].removeprefix("--").replace("-", "_").upper()
+    return click.option(*names, envvar=variable, show_envvar=True, show_default=True, **settings)
+
+
+def shared_options(command: _COMMAND) -> _COMMAND:
+    """Add the flags for output and connection; `format_of` and `access_from` read them."""
+    command = access_options(command)
+    for name, settings in {
+        "--insecure-skip-tls-verify": {"is_flag": True, "hidden": True},
+        "--insecure-transport": {
+            "type": bool,
+            "default": True,
+            "help": "With false, endpoints without a scheme use TLS even without --cacert.",
+        },
+        "--keepalive-timeout": {
+            "type": DURATION,
+            "default": "6s",
+            "help": "Give up a connection whose ping is unanswered for this long.",
+        },
+        "--keepalive-time": {
+            "type": DURATION,
+            "default": "10s",
+            "help": "Ping a silent member after this time, 10s at least.",
+        },
+        "--dial-timeout": {
+            "type": DURATION,
+            "default": "2s",
+            "help": "Try the next endpoint if one does not answer for this long.",
+        },
+        "--hex": {"is_flag": True, "help": "Print keys and values as \\xNN."},
+    }.items():
+        command = global_flag(name, **settings)(command)
+    write_out = global_flag(
+        "--write-out", "-w", default="simple", metavar="FORMAT", help="simple, json or fields."
+    )
+    return write_out(command)
+
+
+def format_of(shared: Mapping[str, Any]) -> Format:
+    """Return the output format. Raises CommandError."""
+    name = one_of("--write-out", shared["write_out"], {name: name for name in FORMATS})
+    return Format(name, is_hex=shared["hex"])
+
+
+def access_from(shared: Mapping[str, Any]) -> Access:
+    """Return how members are reached. Raises CommandError, click.UsageError."""
+    if shared["insecure_skip_tls_verify"]:
+        raise CommandError(
+            Exit.BAD_FEATURE,
+            "--insecure-skip-tls-verify is not supported: give the members' authority as --cacert",
+        )
+    names = ("endpoints", "cacert", "cert", "key", "command_timeout")
+    access = access_of(**{name: shared[name] for name in names})
+    for endpoint in access.endpoints:
+        target_of(endpoint, has_certificates=False)  # A wrong one is named even if unused.
+    scheme = "" if shared["insecure_transport"] else "https://"
+    return attrs.evolve(
+        access,
+        endpoints=tuple(each if "://" in each else scheme + each for each in access.endpoints),
+        dial_timeout_s=shared["dial_timeout"],
+        keepalive_s=(max(shared["keepalive_time"], _KEEPALIVE_S_MIN), shared["keepalive_timeout"]),
+    )
+
+
+_VALUE = TypeVar("_VALUE")
+
+
+def one_of(flag: str, given: str, values: Mapping[str, _VALUE]) -> _VALUE:
+    """Return what a word of a flag stands for. Raises CommandError."""
+    if given not in values:
+        *others, last = filter(None, values)
+        sentence = f'{flag} cannot be "{given}": write {", ".join(others)} or {last}'
+        raise CommandError(Exit.BAD_FEATURE, sentence)
+    return values[given]
+
+
+def range_of(words: tuple[str, ...], *, prefix: bool, from_key: bool) -> tuple[bytes, bytes]:
+    """Return key and range end of KEY [RANGE_END]. Raises click.UsageError."""
+    if len(words) not in (1, 2):
+        raise click.UsageError(
+            f"give a key, and for a range its end, not {len(words)} arguments; "
+            "to name all keys write: '' --prefix"
+        )
+    ends = {"a range end": len(words) == 2, "--prefix": prefix, "--from-key": from_key}
+    if len(given := [name for name, is_given in ends.items() if is_given]) > 1:
+        raise click.UsageError(f"{' and '.join(given)} exclude each other: choose one")
+    key = os.fsencode(words[0])
+    if prefix or from_key:
+        return key or _ALL, prefix_end(key) if prefix else _ALL
+    return key, os.fsencode(words[1]) if len(words) == 2 else b""
+
+
+def lease_of(text: str) -> int:
+    """Return the ID of --lease. Raises click.UsageError."""
+    if not re.fullmatch(r"[+-]?[0-9a-fA-F]+", text) or not -(1 << 63) <= int(text, 16) < 1 << 63:
+        raise click.UsageError(
+            f'--lease cannot be "{text}": write the ID in hexadecimal, such as 694d77aa9e38260f'
+        )
+    return int(text, 16)
