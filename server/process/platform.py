@@ -247,6 +247,7 @@ class OsPlatform:
         readiness = Readiness(
             running.opened.driver, running.port, log, self._manager,
             urls=self._urls, wake=reactor.wake, now_ms=self.now_ms,
+            on_ready=running.opened.log_recovered,
         )  # fmt: skip
         nursery.start_soon(readiness.run)
 

@@ -41,6 +41,7 @@ class Readiness:
         urls: Sequence[str],
         wake: Callable[[], None],
         now_ms: Callable[[], int],
+        on_ready: Callable[[], None] | None = None,
     ) -> None:
         self._driver = driver
         self._port = port
@@ -49,6 +50,7 @@ class Readiness:
         self._urls = urls
         self._wake = wake
         self._now_ms = now_ms
+        self._on_ready = on_ready
 
     async def run(self) -> None:
         """Wait until the member is ready, report it, then keep the service manager informed.
@@ -64,6 +66,8 @@ class Readiness:
             manager.starting(WAITING)
             if watchdog_s is not None:
                 manager.alive()
+        if self._on_ready is not None:
+            self._on_ready()
         self._log.info("ready to serve client requests", urls=self._urls)
         if not manager.address:
             return

@@ -108,6 +108,8 @@ class Opened:
     reserve: Reserve
     greeter: Greeter | None = None
     """Identifies the data directory to other members; None without an incarnation."""
+    log_recovered: Callable[[], None] | None = None
+    """To be called once the member has applied what is committed; None if the line is logged."""
 
     def close(self) -> None:
         """Flush the store, mark the clean end of the journal, and release the lock."""
@@ -220,19 +222,42 @@ def _open_member(
         reserve = _reserve(where)
         driver.on_disk_full = lambda: _tell_full(reserve, log)
         driver.on_standing_aside = lambda: _tell_standing_aside(where, log)
-        replayed = _replay(driver, journal) if isinstance(driver.engine, LocalEngine) else 0
+        log_recovered = _catch_up(driver, journal, log)
         undo.pop_all()
-    state = driver.node.state
-    log.info(
-        "recovered",
-        revision=state.revision,
-        compact_revision=state.compact_revision,
-        keys=state.index.key_count,
-        applied_index=state.applied_index,
-        replayed_packs=replayed,
-    )
     identity = Identity(store.meta.cluster_id, store.meta.member_id)
-    return Opened(driver, identity, lock, reserve, greeter)
+    return Opened(driver, identity, lock, reserve, greeter, log_recovered)
+
+
+def _catch_up(driver: Driver, journal: Journal, log: Logger) -> Callable[[], None] | None:
+    """Apply the entries that the store lacks, and log `recovered`; or return what logs it later.
+
+    With Raft only a leader knows which of them are committed. Until then the revision and the keys
+    are those of the store alone, and would read like a loss.
+    """
+    stored, last = driver.node.state.applied_index, journal.last_index
+
+    def log_recovered() -> None:
+        state = driver.node.state
+        log.info(
+            "recovered",
+            revision=state.revision,
+            compact_revision=state.compact_revision,
+            keys=state.index.key_count,
+            applied_index=state.applied_index,
+            replayed_packs=min(state.applied_index, last) - stored,
+        )
+
+    if isinstance(driver.engine, LocalEngine):
+        _replay(driver, journal)
+    elif last > stored:
+        log.info(
+            "loaded the store; the journal's newer entries are applied once there is a leader",
+            applied_index=stored,
+            pending_entries=last - stored,
+        )
+        return log_recovered
+    log_recovered()
+    return None
 
 
 def _driver(
@@ -495,12 +520,9 @@ def _bounds(journal: Journal, found: Recovered, state: State) -> raft.LogBounds:
     )
 
 
-def _replay(driver: Driver, journal: Journal) -> int:
+def _replay(driver: Driver, journal: Journal) -> None:
     """Apply the packs after the store's index: a single member has committed its whole journal."""
     first, last = driver.node.state.applied_index + 1, journal.last_index
-    count = 0
     for index, term, payload in journal.read(Index(first), last):
         commands = decode_entry(raft.Entry(index, term, payload))
         driver.replay(Committed(index, term, commands))
-        count += 1
-    return count
