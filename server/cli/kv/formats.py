@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 import attrs
 
 from net.pb import kv_pb2, rpc_pb2 as pb
-from server.cli.kv.escaping import in_hex, quoted
+from server.cli.kv.literals import in_hex, quoted
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

@@ -4,7 +4,6 @@ Rule: a pipe or a file gets the exact bytes. A terminal gets no control characte
 tab, neither from stored data nor from a message that quotes an argument or a server.
 """
 
-import codecs
 import os
 import select
 import stat
@@ -16,8 +15,8 @@ from typing import Final
 
 import click
 
+from net.observe.escaping import escaped, escaped_lines
 from server.cli.kv.endings import CommandError, Exit
-from server.cli.kv.escaping import for_terminal
 from server.cli.kv.formats import Key
 
 _CHUNK_BYTES: Final = 1 << 16
@@ -33,8 +32,8 @@ def note(sentence: str) -> None:
 
 
 def printable(text: str) -> str:
-    """Return a message with escapes for its control characters."""
-    return for_terminal(text.encode("utf-8", "surrogateescape")).decode()
+    """Return a message with escapes for control characters, and for bytes that are not UTF-8."""
+    return escaped(text.encode("utf-8", "surrogateescape"))
 
 
 def read_value(size_bytes_max: int) -> bytes:
@@ -68,7 +67,6 @@ class Output:
         if _is_closed("stdout"):
             raise CommandError(Exit.ERROR, "standard output is closed: redirect it to /dev/null")
         self._is_terminal = sys.stdout.isatty()
-        self._is_utf8 = codecs.lookup(sys.stdout.encoding).name == "utf-8"
         self._has_escaped = False
 
     def show(self, pieces: Iterable[bytes]) -> None:
@@ -84,8 +82,9 @@ class Output:
             note(_ESCAPED)
 
     def _for_terminal(self, piece: bytes) -> bytes:
-        keep = "" if isinstance(piece, Key) else "\n\t"
-        shown = for_terminal(piece, keep=keep, is_utf8=self._is_utf8)
+        text = escaped(piece) if isinstance(piece, Key) else escaped_lines(piece)
+        # In the terminal's encoding: one of 8 bits takes some bytes of UTF-8 for C1 controls.
+        shown = text.encode(sys.stdout.encoding, "backslashreplace")
         self._has_escaped |= shown != piece
         return shown
 
