@@ -132,7 +132,7 @@ def test_quick_is_one_start_and_whole_is_several(bug: Bug) -> None:
 
 def test_the_page_of_planted_bugs_lists_them_all_as_they_are() -> None:
     page = Path(__file__).parents[2] / "docs" / "PLANTED.md"
-    rows = [line.split(" | ") for line in page.read_text().splitlines() if line[:3] == "| `"]
+    rows = [line[:-2].split(" | ") for line in page.read_text().splitlines() if line[:3] == "| `"]
     assert [(row[0].strip("| `"), *row[1:5]) for row in rows] == [
         (bug.name, bug.words, bug.check, str(bug.tier), str(bug.budget)) for bug in BUGS.values()
     ]
