@@ -151,7 +151,7 @@ def _json_list(messages: Iterable[Message]) -> Iterator[bytes]:
 def _json_of_watch(response: pb.WatchResponse) -> Iterator[bytes]:
     """Yield the structure of etcd's client, which etcdctl prints in place of the message."""
     yield b'{"Header":%s,"Events":' % b"".join(_json(response.header))
-    yield from _json_list(response.events)
+    yield from _json_list(response.events) if response.events else [b"null"]
     yield b',"CompactRevision":%d,"Canceled":%s,"Created":false,"CancelReason":%s}' % (
         response.compact_revision,
         _truth(response.canceled),
