@@ -13,7 +13,7 @@ import click
 import pytest
 
 from server.main import cli
-from tests.support.members import etcd_distro
+from tests.support.programs import ETCDCTL, ETCDUTL
 from tests.support.sources import sources
 
 NAMED = re.compile(
@@ -57,15 +57,12 @@ def is_trines(words: Words) -> bool:
 
 
 def is_etcds(program: str, words: Words) -> bool:
-    distro = etcd_distro()
-    if distro is None:
-        pytest.skip("no etcdctl: install etcd-distro")
-    asked = subprocess.run(
-        [distro.with_name(program), words[0], "--help"], capture_output=True, check=False
-    )
+    binary = {"etcdctl": ETCDCTL, "etcdutl": ETCDUTL}[program].path()
+    asked = subprocess.run([binary, words[0], "--help"], capture_output=True, check=False)
     return asked.returncode == 0
 
 
+@pytest.mark.peer
 def test_every_command_that_a_text_names_exists() -> None:
     found = {(*command, path) for path, text in texts() for command in named(text)}
     wrong = {
@@ -84,8 +81,8 @@ def test_every_command_that_a_text_names_exists() -> None:
         ("a read-only view; use: trine vacuum", False),
         ("see trine check, restore a snapshot", True),
         ("save it with `trine snapshot store FILE`", False),
-        ("first tell it: etcdctl members add", False),
-        ("clear the alarm with: etcdctl alarm disarm", True),
+        pytest.param("first tell it: etcdctl members add", False, marks=pytest.mark.peer),
+        pytest.param("clear the alarm with: etcdctl alarm disarm", True, marks=pytest.mark.peer),
     ],
 )
 def test_a_command_that_is_not_there_is_noticed(text: str, exists: bool) -> None:

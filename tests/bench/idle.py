@@ -22,7 +22,7 @@ import grpc
 
 from jepsen.environment.ports import free_ports
 from net.pb import rpc_pb2, rpc_pb2_grpc
-from tests.bench.run import packaged_etcd
+from tests.bench.run import provided_etcd
 from tests.bench.servers import Kind, Place, Server, etcd, trine
 
 SETTLED_S = 5.0
@@ -159,7 +159,7 @@ def measure(
 
 
 @click.command(context_settings={"show_default": True})
-@click.option("--etcd", "peer", default=packaged_etcd, help="else the one of PyPI")
+@click.option("--etcd", "peer", default=provided_etcd, help="else that of .ci/peers")
 @click.option("--members", default=1, help="size of each cluster")
 @click.option("--seconds", default=60.0, help="measured time of a row")
 @click.option("--writes", default=12.0, help="writes a second in the second row")

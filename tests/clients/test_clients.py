@@ -16,12 +16,15 @@ import re
 import shutil
 import subprocess
 import sys
+import venv
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support.members import Member, running, trine
+
+pytestmark = pytest.mark.peer
 
 HERE = Path(__file__).parent
 RUN_S = 300
@@ -98,8 +101,10 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Install:
 
     def install(*packages: str) -> Path:
         directory = tmp_path_factory.mktemp("environment")
-        assert finished(sys.executable, "-m", "venv", directory).returncode == 0
-        done = finished(directory / "bin/pip", "install", "-q", *packages)
+        # A pip of its own, and bytecode of modules that no script imports, would take most time.
+        venv.create(directory, symlinks=True)
+        pip = (sys.executable, "-m", "pip", "--python", directory / "bin/python")
+        done = finished(*pip, "install", "-q", "--no-compile", "--use-pep517", *packages)
         if done.returncode:
             pytest.skip(f"not installed: {done.stderr.strip().splitlines()[-1]}")
         return directory / "bin/python"

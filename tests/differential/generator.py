@@ -12,7 +12,7 @@ more than 12 keys (its sort is not stable above), HashKV at a compact revision a
 """
 
 import random
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 
 from net.pb import rpc_pb2
 from sim.etcd_oracle.errors import corrupt, no_space
@@ -43,27 +43,17 @@ class Generator:
         *,
         oracle: Oracle | None = None,
         range_stream: bool = False,
-        without: Collection[Refusal] = (),
-        negative_watch_starts: bool = True,
-        waived: Collection[str] = (),
         rewrites: bool = False,
     ) -> None:
         self.chance = random.Random(seed)
         self.player = OraclePlayer(oracle or Oracle())
-        self.requests = Requests(
-            self.chance,
-            self.player.oracle,
-            negative_watch_starts=negative_watch_starts,
-            rewrites=rewrites,
-        )
+        self.requests = Requests(self.chance, self.player.oracle, rewrites=rewrites)
         self.operations: list[Operation] = []
         self.statistics = Statistics()
         self._streams: list[int] = []
         self._streams_begun = 0
         self._compact_revisions: set[int] = set()
-        self.waived = waived
         self._told_by: dict[str, Refusal] = {}
-        self._refusals = [refusal for refusal in REFUSALS if refusal not in without]
         weights: dict[Callable[[], None], float] = {
             self._range: 22,
             self._put: 17,
@@ -91,7 +81,7 @@ class Generator:
             self._draw(self._kinds, self._weights)
         for _ in range(TOP_UPS_MAX):
             self.statistics.streams(self.player.trace.streams.values())
-            lacking = [x for x in self.statistics.lacking() if x not in self.waived]
+            lacking = self.statistics.lacking()
             if not lacking:
                 break
             for text in lacking:
@@ -198,7 +188,7 @@ class Generator:
         self._learn(stream)
 
     def _refusal(self) -> None:
-        self._refuse(self.chance.choice(self._refusals))
+        self._refuse(self.chance.choice(REFUSALS))
 
     def _refuse(self, refusal: Refusal) -> None:
         """Send a request that is refused, and remember the error."""

@@ -12,7 +12,6 @@ import attrs
 
 from sim.etcd_oracle.oracle import Oracle
 from sim.etcd_oracle.ranges import ETCD_3_6, ETCD_3_7
-from tests.differential import etcd_3_5
 from tests.differential.endpoint import Endpoint
 from tests.differential.generator import Generator
 from tests.differential.operations import Operation
@@ -27,29 +26,20 @@ Start = Callable[[Path], AbstractContextManager[str]]
 
 @attrs.frozen
 class Dialect:
-    """The oracle for a release, and the requests that are never sent to it."""
+    """The oracle for a release, and whether it has RangeStream."""
 
     oracle: Callable[[], Oracle]
     range_stream: bool = False
-    is_etcd_3_5: bool = False
 
     def generator(self, seed: int) -> Generator:
         """Return the source of sequences for a release."""
-        if self.is_etcd_3_5:
-            return Generator(
-                seed,
-                oracle=self.oracle(),
-                without=etcd_3_5.WITHOUT,
-                negative_watch_starts=False,
-                waived=etcd_3_5.WAIVED,
-            )
         return Generator(seed, oracle=self.oracle(), range_stream=self.range_stream)
 
 
 def dialect_of(version: tuple[int, int, int]) -> Dialect:
     """Return the dialect of an etcd version."""
     if version < (3, 6, 0):
-        return Dialect(etcd_3_5.Etcd35, is_etcd_3_5=True)
+        raise ValueError("the oracle knows etcd 3.6 and later: name such an etcd")
     if version < (3, 7, 0):
         return Dialect(lambda: Oracle(ETCD_3_6))
     return Dialect(lambda: Oracle(ETCD_3_7), range_stream=True)

@@ -49,14 +49,12 @@ class Requests:
         chance: random.Random,
         oracle: Oracle,
         *,
-        negative_watch_starts: bool = True,
         rewrites: bool = False,
     ) -> None:
         """`rewrites` allows transactions that delete to the end and put, at which etcd panics."""
         self.chance = chance
         self.oracle = oracle
         self._rewrites = rewrites
-        self._watch_start_min = -3 if negative_watch_starts else 0
         self._watch_ids: dict[int, list[int]] = {}
 
     # -- parts
@@ -108,7 +106,7 @@ class Requests:
 
     def negative_start(self) -> int:
         """Return a start revision that is refused, if the server has no panic for it, else 0."""
-        return max(-self.chance.randint(1, 3), self._watch_start_min)
+        return -self.chance.randint(1, 3)
 
     def near(self, true: int) -> int:
         """Return a number that is often the true one, else close to it."""
@@ -273,7 +271,7 @@ class Requests:
         create = rpc_pb2.WatchCreateRequest(
             key=key,
             range_end=self.range_end(key),
-            start_revision=max(start, self._watch_start_min),
+            start_revision=max(start, -3),
             progress_notify=chance.random() < 0.3,
             prev_kv=chance.random() < 0.5,
             fragment=chance.random() < 0.2,

@@ -1,8 +1,7 @@
 """The JSON gateway answers every request as etcd 3.7 does: status, headers, body, error texts.
 
-pytest tests/differential/test_gateway.py                        Trine, against the record
-pytest tests/differential/test_gateway.py --etcd PATH            an etcd 3.7 too
-pytest tests/differential/test_gateway.py --etcd PATH --rewrite  take its answers as the record
+pytest tests/differential/test_gateway.py            Trine and etcd, against the record
+pytest tests/differential/test_gateway.py --rewrite  take etcd's answers as the record
 """
 
 from __future__ import annotations

@@ -21,8 +21,7 @@ def test_every_refusal_and_every_kind_of_compare_is_met_often(
 ) -> None:
     with capsys.disabled():
         print(f"\n{recording.statistics.table()}")
-    waived = recording.dialect.generator(0).waived
-    assert set(recording.statistics.lacking()) <= set(waived)
+    assert recording.statistics.lacking() == []
 
 
 def test_a_third_of_all_reads_is_of_the_past(recording: Recording) -> None:

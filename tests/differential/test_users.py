@@ -1,7 +1,5 @@
 """Users with few rights get from Trine what they get from etcd, while their rights change.
 
-    pytest tests/differential/test_users.py --etcd PATH      an etcd of 3.6 or later
-
 Trine is in this process. Each planted mistake in its checks has to show in the same sequence.
 """
 
@@ -21,7 +19,6 @@ from core.mvcc.state import State
 from sim.environment.swapping import swapped
 from tests.differential import peers
 from tests.differential.gateway_endpoint import GatewayEndpoint
-from tests.differential.play import Dialect
 from tests.differential.trace import Outcome, Refused
 from tests.differential.users import Drawer, Endpoint, Player, Step, World, first_difference
 
@@ -35,14 +32,11 @@ Record = tuple[Drawer, list[Outcome]]
 @pytest.fixture(scope="module")
 def record(
     etcd_binary: Path,
-    dialect: Dialect,
     sequence_seed: int,
     sequence_size: int,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Record:
     """A sequence, with etcd's answers."""
-    if dialect.is_etcd_3_5:
-        pytest.skip("etcd 3.5 refuses less than later ones: give --etcd PATH of another")
     drawer = Drawer(sequence_seed)
     steps = drawer.sequence(sequence_size)
     with peers.etcd(etcd_binary, tmp_path_factory.mktemp("etcd"), *FLAGS) as address:

@@ -1,7 +1,5 @@
 """Runs a stock kube-apiserver on a store, and kubectl against it.
 
-    TRINE_KUBE_APISERVER=PATH TRINE_KUBECTL=PATH pytest tests/kube
-
 The apiserver has default feature gates. All files are in a directory of the test, every wait has a
 limit, and the test that starts a process ends it.
 """

@@ -11,7 +11,21 @@ from tests.kube.conftest import Start, World
 from tests.kube.store import Stored, contents
 from tests.kube.world import objects, wait_for
 
+pytestmark = pytest.mark.peer
+
 HERE = Path(__file__).parent
+
+
+def lease_of(world: World) -> Stored:
+    (stored,) = contents(world.store, "/registry/masterleases/").values()
+    return stored
+
+
+@pytest.fixture(scope="module", autouse=True)
+def first_lease(world: World) -> Stored:
+    """The apiserver's own lease before all tests: it is replaced every ten seconds."""
+    assert wait_for(lambda: bool(contents(world.store, "/registry/masterleases/")))
+    return lease_of(world)
 
 
 def test_it_becomes_ready_with_default_feature_gates(world: World) -> None:
@@ -146,20 +160,21 @@ def test_events_vanish_when_their_lease_ends(world: World) -> None:
         "metadata": {"name": "e", "namespace": "events"},
         "involvedObject": {"kind": "Pod", "name": "p", "namespace": "events"},
     }
-    k("create", "-f", "-", stdin=json.dumps(event))
-    assert k("get", "events", "-n", "events", "-o", "name") == "event/e\n"
-    assert wait_for(lambda: k("get", "events", "-n", "events", "-o", "name") == "")
+    path = "/api/v1/namespaces/events/events"
+
+    def names() -> list[str]:
+        return [item["metadata"]["name"] for item in json.loads(world.server.get(path))["items"]]
+
+    world.server.call("POST", path, event)
+    assert names() == ["e"]
+    assert wait_for(lambda: names() == [])
+    assert k("get", "events", "-n", "events", "-o", "name") == ""
 
 
-def test_the_lease_of_the_apiserver_rotates(world: World) -> None:
-    def lease() -> Stored:
-        (stored,) = contents(world.store, "/registry/masterleases/").values()
-        return stored
-
-    first = lease()
-    assert first.lease
-    assert wait_for(lambda: lease().lease != first.lease)
-    assert lease().revision > first.revision
+def test_the_lease_of_the_apiserver_rotates(world: World, first_lease: Stored) -> None:
+    assert first_lease.lease
+    assert wait_for(lambda: lease_of(world).lease != first_lease.lease)
+    assert lease_of(world).revision > first_lease.revision
     address = world.kubectl.field(".subsets[0].addresses[0].ip", "endpoints", "kubernetes")
     assert address == "192.0.2.1"
 

@@ -1,10 +1,9 @@
 """A kube-apiserver with controllers stays connected while its store moves under writes.
 
-    TRINE_KUBE_APISERVER=PATH TRINE_KUBECTL=PATH TRINE_ETCD37=PATH TRINE_KINE=PATH \\
-        TRINE_K8S_DQLITE=PATH pytest tests/kube/test_move.py --slow -s
+    TRINE_KINE=PATH TRINE_K8S_DQLITE=PATH pytest tests/kube/test_move.py --slow -s
 
-kube-controller-manager lies beside kube-apiserver. Pauses are judged only on a machine that was
-idle when the test began.
+kube-controller-manager lies beside kube-apiserver. Pauses are judged only with --slow, on a machine
+that was idle when the test began.
 """
 
 import json
@@ -33,15 +32,13 @@ from tests.kube.world import Writer, wait_for
 from tests.moving.kines import access_to, k8s_dqlite, kine, listed
 from tests.moving.services import supervised
 from tests.moving.test_live import moving
-from tests.moving.test_out import binaries as etcds
 from tests.support.command import trine as command
-from tests.support.members import CHECKOUT, Member, etcd, etcdutl, running, trine
+from tests.support.members import CHECKOUT, Member, etcd, running, trine
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.peer
 
 PATIENCE_S = 180.0
 PAUSE_S_MAX = 2.0
-BREAKS = 10
 NEVER_SWITCHES = """
 import sys, time
 from net import faultpoint
@@ -146,16 +143,19 @@ class ControlPlane:
         return int(caches), controllers
 
 
-def test_from_etcd_to_three_members_and_back(binaries: tuple[str, str], tmp_path: Path) -> None:
-    is_idle = os.getloadavg()[0] < 1
+@pytest.mark.parametrize("is_long", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_from_etcd_to_three_members_and_back(
+    is_long: bool, binaries: tuple[str, str], etcd_binary: Path, etcdutl: Path, tmp_path: Path
+) -> None:
+    is_timed = is_long and os.getloadavg()[0] < 1
     ports = free_ports(2)
     peers = [f"http://127.0.0.1:{port}" for port in free_ports(3)]
     with ExitStack() as stack:
-        old = stack.enter_context(running(etcd(etcds()[-1], tmp_path / "etcd")))
+        old = stack.enter_context(running(etcd(etcd_binary, tmp_path / "etcd")))
         urls = ",".join((old.url, *(f"http://127.0.0.1:{port}" for port in ports)))
         plane = ControlPlane(stack, binaries, tmp_path, old.url)
         first = Member("trine", (), tmp_path / "m0", old.url)
-        for seed in range(BREAKS):
+        for seed in range(10 if is_long else 2):
             break_off(old, first.directory, Random(seed))
             plane.flow()
 
@@ -170,18 +170,19 @@ def test_from_etcd_to_three_members_and_back(binaries: tuple[str, str], tmp_path
         plane.deploy("between")
 
         began = time.monotonic()
-        file, last = tmp_path / "back.db", etcd(etcds()[-1], tmp_path / "back", *serving(old.url))
+        file, last = tmp_path / "back.db", etcd(etcd_binary, tmp_path / "back", *serving(old.url))
         stack.enter_context(switched(moving(first, file, f"--from={urls}", "--at-once")))
-        restore = [etcdutl(), "snapshot", "restore", file, f"--data-dir={last.directory}"]
+        restore = [etcdutl, "snapshot", "restore", file, f"--data-dir={last.directory}"]
         subprocess.run(restore, capture_output=True, check=True)
         shutdown = shut_down(others, mover)
         last.url = old.url
         stack.enter_context(running(last))
         back_s = plane.pause_s("to etcd", began, shutdown)
         plane.assert_undisturbed(last)
-    assert not is_idle or max(there_s, back_s) < PAUSE_S_MAX
+    assert not is_timed or max(there_s, back_s) < PAUSE_S_MAX
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", [kine, k8s_dqlite])
 def test_from_kines_table(program, binaries: tuple[str, str], tmp_path: Path) -> None:
     with ExitStack() as stack:

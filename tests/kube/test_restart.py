@@ -13,6 +13,8 @@ from tests.kube.conftest import Start, World
 from tests.kube.store import contents
 from tests.kube.world import Writer, objects, wait_for
 
+pytestmark = pytest.mark.peer
+
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
 LISTS = ("apiserver_storage_list_total", "apiserver_watch_cache_initializations_total",
          "apiserver_terminated_watchers_total")  # fmt: skip

@@ -27,7 +27,7 @@ from tests.mutation.probes import probed
 from tests.mutation.rules import Change
 
 CHECKOUT: Final = Path(__file__).resolve().parents[2]
-PARTS: Final = ("core", "net", "server", "sim", "jepsen", "tests", "docs", "pyproject.toml")
+PARTS: Final = ("core", "net", "server", "sim", "jepsen", "tests", "docs", ".ci", "pyproject.toml")
 MEMORY_BYTES: Final = 6 << 30
 EXTRA_CPU_S: Final = 60
 """A trial that should have ended this long ago is in an endless loop."""

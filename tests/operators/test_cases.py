@@ -2,7 +2,7 @@
 
     pytest tests/operators                            all that take less than a minute
     pytest tests/operators -k readable-files          one
-    tests/operators/cases/readable-files              the same by hand; it needs `trine` on the PATH
+    tests/operators/cases/readable-files              by hand, with trine and etcdctl on the PATH
     SERVER=etcd tests/operators/cases/readable-files  the same with etcd, if the script can
 
 A script begins with a comment on what happened and what is right. It makes its own directory and
@@ -40,9 +40,9 @@ class Outcome:
     said: str
 
 
-def run(case: str) -> Outcome:
-    """Run a script against this checkout."""
-    tools = Path(sys.executable).parent
+def run(case: str, etcdctl: Path) -> Outcome:
+    """Run a script against this checkout, with the programs beside etcdctl on its PATH."""
+    tools = f"{etcdctl.parent}:{Path(sys.executable).parent}"
     paths = {"PATH": f"{tools}:{os.environ['PATH']}", "PYTHONPATH": str(CHECKOUT)}
     script = subprocess.Popen(
         [str(CASES / case)], env={**os.environ, **paths}, stdout=subprocess.PIPE,
@@ -59,7 +59,9 @@ def run(case: str) -> Outcome:
 
 
 @pytest.fixture(scope="module")
-def outcomes(request: pytest.FixtureRequest) -> Generator[Mapping[str, Future[Outcome]]]:
+def outcomes(
+    request: pytest.FixtureRequest, etcdctl: Path
+) -> Generator[Mapping[str, Future[Outcome]]]:
     """Run all scripts that this session selects, several at a time; return their outcomes."""
     asked = [
         item.callspec.params["case"]
@@ -68,7 +70,7 @@ def outcomes(request: pytest.FixtureRequest) -> Generator[Mapping[str, Future[Ou
         if hasattr(item, "callspec") and not item.get_closest_marker("skip")
     ]
     with ThreadPoolExecutor(AT_A_TIME) as pool:
-        yield {case: pool.submit(run, case) for case in asked}
+        yield {case: pool.submit(run, case, etcdctl) for case in asked}
         pool.shutdown(cancel_futures=True)
 
 
@@ -79,13 +81,15 @@ def outcomes(request: pytest.FixtureRequest) -> Generator[Mapping[str, Future[Ou
         for path in sorted(CASES.iterdir())
     ],
 )
-def test_a_member_does_right(case: str, outcomes: Mapping[str, Future[Outcome]]) -> None:
+def test_a_member_does_right(
+    case: str, etcdctl: Path, outcomes: Mapping[str, Future[Outcome]]
+) -> None:
     if case in SLOW and os.geteuid():
         pytest.skip("it needs root")
     outcome = outcomes[case].result()
     if outcome.code != RIGHT:
         # Scripts have time limits: one that failed runs again alone, without load from the others.
         wait(outcomes.values())
-        outcome = run(case)
+        outcome = run(case, etcdctl)
     assert outcome.code in (RIGHT, WRONG), f"the set-up failed: {outcome.said}"
     assert outcome.code == RIGHT, outcome.said

@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from jepsen.environment.ports import free_ports
-from tests.differential.peers import etcd_distro
 from tests.support.members import CHECKOUT, Member
 from tests.support.waiting import until
 
@@ -38,11 +37,8 @@ def bash(lines: str, directory: Path, path: str = "") -> subprocess.CompletedPro
 
 @pytest.mark.parametrize("make", [MAKE, MAKE_BY_TRINE], ids=["openssl", "trine"])
 def test_three_members_form_a_cluster_with_the_certificates_of_the_page(
-    tmp_path: Path, make: str
+    tmp_path: Path, etcdctl: Path, make: str
 ) -> None:
-    distro = etcd_distro()
-    if distro is None:
-        pytest.skip("no etcdctl: install etcd-distro")
     client, peer = free_ports(2)
 
     def here(text: str) -> str:
@@ -71,7 +67,7 @@ def test_three_members_form_a_cluster_with_the_certificates_of_the_page(
         ready = "ready to serve client requests"
         for member in members:
             until(lambda member=member: bool(member.log_lines(ready)), "a member is not ready")  # type: ignore[misc]  # bound now
-        told = bash(here(ASK), tmp_path, str(distro.parent))
+        told = bash(here(ASK), tmp_path, str(etcdctl.parent))
         assert "is healthy" in told.stdout + told.stderr
     finally:
         for member in members:

@@ -3,7 +3,6 @@
 import os
 import re
 import signal
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.error import HTTPError
@@ -24,16 +23,14 @@ from tests.support.examined import PATIENT, doctor, fetched, overgrow, problems
 from tests.support.token_clusters import Machine
 from tests.support.waiting import until
 
-ETCDCTL = Path(sys.executable).parent / "etcdctl"
-
 
 class Alone:
     """A single member with a metrics listener."""
 
-    def __init__(self, directory: Path, *flags: str) -> None:
+    def __init__(self, directory: Path, etcdctl: Path, *flags: str) -> None:
         self.page = f"http://127.0.0.1:{free_ports(1)[0]}"
         flags += (f"--listen-metrics-urls={self.page}", "--host-whitelist=127.0.0.1")
-        self.cluster = Cluster.of(directory, ETCDCTL, 1, *flags)
+        self.cluster = Cluster.of(directory, etcdctl, 1, *flags)
         (self.member,) = self.cluster.members
         self.at = self.member.endpoint
 
@@ -54,8 +51,8 @@ class Alone:
 
 
 @pytest.fixture
-def alone(tmp_path: Path) -> Iterator[Alone]:
-    made = Alone(tmp_path, "--quota-backend-bytes=1000000000", "--bcrypt-cost=4")
+def alone(tmp_path: Path, etcdctl: Path) -> Iterator[Alone]:
+    made = Alone(tmp_path, etcdctl, "--quota-backend-bytes=1000000000", "--bcrypt-cost=4")
     with running(made.cluster):
         yield made
 
@@ -84,8 +81,10 @@ def test_300000_dead_rows_are_named_in_one_line_and_mended(alone: Alone, per_rev
     until(lambda: "100" in trine(*rows).out.split(), "the dead rows stay in the store")
 
 
-def test_a_quota_full_of_history_is_mended_by_what_doctor_says(tmp_path: Path) -> None:
-    alone = Alone(tmp_path, f"--quota-backend-bytes={16 << 20}")
+def test_a_quota_full_of_history_is_mended_by_what_doctor_says(
+    tmp_path: Path, etcdctl: Path
+) -> None:
+    alone = Alone(tmp_path, etcdctl, f"--quota-backend-bytes={16 << 20}")
     with running(alone.cluster):
         with pytest.raises(CallError, match="database space exceeded"):
             overgrow(alone.at, 100_000)
@@ -145,12 +144,14 @@ def test_the_page_is_on_the_metrics_listener_alone_and_for_known_hosts(alone: Al
             assert refused.value.code == status
 
 
-def test_one_endpoint_tells_of_all_members_also_without_a_quorum(tmp_path: Path) -> None:
+def test_one_endpoint_tells_of_all_members_also_without_a_quorum(
+    tmp_path: Path, etcdctl: Path
+) -> None:
     authority = Authority(tmp_path)
     files = authority.issue("peer", "127.0.0.1")
     tls = (f"--peer-cert-file={files.cert_file}", f"--peer-key-file={files.key_file}",
            f"--peer-trusted-ca-file={authority.ca_file}")  # fmt: skip
-    with running(Cluster.of(tmp_path, ETCDCTL, 3, *tls, scheme="https")) as cluster:
+    with running(Cluster.of(tmp_path, etcdctl, 3, *tls, scheme="https")) as cluster:
         first, second, third = cluster.members
         at, everywhere = first.endpoint, ",".join(each.endpoint for each in cluster.members[::-1])
         until(lambda: problems(at) == [], "a new cluster is not healthy")
@@ -190,8 +191,8 @@ def test_a_cluster_with_tokens_is_examined_and_compacted_over_tls(tmp_path: Path
 
 
 @pytest.mark.slow
-def test_a_member_of_the_first_release_is_only_a_note(tmp_path: Path) -> None:
-    cluster = Cluster.of(tmp_path, ETCDCTL, 3)
+def test_a_member_of_the_first_release_is_only_a_note(tmp_path: Path, etcdctl: Path) -> None:
+    cluster = Cluster.of(tmp_path, etcdctl, 3)
     try:
         (tmp_path / "released").mkdir()
         cluster.members[1].checkout = cluster.members[2].checkout = lay_out(tmp_path / "released")

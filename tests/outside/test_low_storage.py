@@ -1,6 +1,5 @@
 """k8s-dqlite's --low-available-storage-action, on three real members."""
 
-import sys
 import time
 from pathlib import Path
 
@@ -11,7 +10,6 @@ from tests.support import waiting
 from tests.support.clusters import Cluster, running
 from tests.support.examined import doctor
 
-ETCDCTL = Path(sys.executable).parent / "etcdctl"
 LOW = (
     "--watch-storage-available-size-interval=200ms",
     "--watch-storage-available-size-min-bytes=4611686018427387904",
@@ -20,9 +18,11 @@ LOW = (
 
 
 @pytest.mark.parametrize("action", ["none", "handover", "terminate"])
-def test_a_member_whose_storage_is_low_does_what_it_was_told(action: str, tmp_path: Path) -> None:
+def test_a_member_whose_storage_is_low_does_what_it_was_told(
+    action: str, etcdctl: Path, tmp_path: Path
+) -> None:
     low = ("--low-available-storage-action=" + action, *LOW)
-    cluster = Cluster.of(tmp_path, ETCDCTL, 3)
+    cluster = Cluster.of(tmp_path, etcdctl, 3)
     with running(cluster):
         leader = cluster.leader()
         leader.stop()

@@ -5,7 +5,6 @@ Needs root for small file systems, and is skipped without. `-s` prints the longe
 
 import os
 import subprocess
-import sys
 import time
 import urllib.error
 from collections.abc import Generator
@@ -20,8 +19,8 @@ from net.pb import rpc_pb2 as pb, rpc_pb2_grpc
 from tests.released.checkout import AbsentError, lay_out
 from tests.support.clusters import Cluster, running
 from tests.support.members import CHECKOUT, Member
+from tests.support.programs import ETCDCTL
 
-ETCDCTL = Path(sys.executable).parent / "etcdctl"
 WRITES = 900
 STANDS_ASIDE = (
     "the disk is full: this member acknowledges no writes and does not lead; the other members "
@@ -117,7 +116,7 @@ def test_900_writes_succeed_while_one_disk_is_full(
     number: int, has_released: bool, small_disks: list[Path], tmp_path: Path
 ) -> None:
     """The first member leads when its disk fills up. The others may run the released build."""
-    cluster = Cluster.of(tmp_path, ETCDCTL, 3)
+    cluster = Cluster.of(tmp_path, ETCDCTL.path(), 3)
     if has_released:
         try:
             released = lay_out(tmp_path / "released")
@@ -162,7 +161,7 @@ def test_900_writes_succeed_while_one_disk_is_full(
 def test_with_two_full_disks_of_three_deletes_go_on_and_room_brings_writes_back(
     small_disks: list[Path], tmp_path: Path
 ) -> None:
-    cluster = Cluster.of(tmp_path, ETCDCTL, 3)
+    cluster = Cluster.of(tmp_path, ETCDCTL.path(), 3)
     roomy, *full = cluster.members
     for member, disk in zip(full, small_disks, strict=True):
         live_on(member, disk)

@@ -20,7 +20,7 @@ from tests.released.checkout import AbsentError, lay_out
 from tests.released.observing import hash_of
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
-from tests.support.members import CHECKOUT, Member, etcd_distro
+from tests.support.members import CHECKOUT, Member
 from tests.support.waiting import until
 
 TODAY = CHECKOUT
@@ -54,9 +54,9 @@ def test_members_are_upgraded_one_by_one_and_back_before_the_last(
 
 
 def test_new_and_upgraded_members_answer_with_the_hash_of_a_released_one(
-    released: Path, tmp_path: Path
+    released: Path, etcdctl: Path, tmp_path: Path
 ) -> None:
-    cluster = Cluster.of(tmp_path, etcd_distro().with_name("etcdctl"), 3)
+    cluster = Cluster.of(tmp_path, etcdctl, 3)
     old, upgraded, _ = cluster.members
     old.checkout = upgraded.checkout = released
     with running(cluster):
@@ -72,7 +72,7 @@ def test_new_and_upgraded_members_answer_with_the_hash_of_a_released_one(
 
 
 def test_the_management_database_is_written_only_after_the_last_upgrade(
-    released: Path, tmp_path: Path
+    released: Path, etcdctl: Path, tmp_path: Path
 ) -> None:
     def recorded(member: Member) -> str:
         where = ("--database=k8sd", f"--data-dir={member.directory}")
@@ -83,7 +83,7 @@ def test_the_management_database_is_written_only_after_the_last_upgrade(
         member.checkout = TODAY
         member.start(*flags)
 
-    cluster = Cluster.of(tmp_path, etcd_distro().with_name("etcdctl"), 2)
+    cluster = Cluster.of(tmp_path, etcdctl, 2)
     new, old = cluster.members
     new.checkout = old.checkout = released
     with running(cluster):

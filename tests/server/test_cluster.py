@@ -1,8 +1,4 @@
-"""Three real members on loopback: they form, survive a lost leader, and catch up.
-
-pytest tests/server/test_cluster.py                        with the etcdctl of etcd-distro
-TRINE_ETCDCTL=DIR/etcdctl pytest tests/server/test_cluster.py
-"""
+"""Three real members on loopback: they form, survive a lost leader, and catch up."""
 
 import os
 import socket
@@ -15,19 +11,8 @@ import pytest
 from net.peers.limits import STRANGER_LOG_MS
 from tests.support.certificates import Authority
 from tests.support.clusters import PATIENCE_S, QUICK, Cluster, running
-from tests.support.members import etcd_distro, trine
+from tests.support.members import trine
 from tests.support.waiting import until
-
-
-@pytest.fixture(scope="module")
-def etcdctl() -> Path:
-    given = os.environ.get("TRINE_ETCDCTL")
-    if given:
-        return Path(given)
-    distro = etcd_distro()
-    if distro is None:
-        pytest.skip("no etcdctl: set TRINE_ETCDCTL, or install etcd-distro")
-    return distro.with_name("etcdctl")
 
 
 def put_until_it_works(cluster: Cluster, key: str, value: str) -> float:

@@ -12,7 +12,6 @@ from google.protobuf.message import Message
 from jepsen.environment.ports import free_ports
 from net.pb import auth_pb2, rpc_pb2
 from tests.released.checkout import AbsentError, lay_out
-from tests.server.test_cluster import etcdctl as etcdctl  # a fixture
 from tests.support.certificates import Authority
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine as command

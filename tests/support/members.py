@@ -18,14 +18,11 @@ from pathlib import Path
 
 from jepsen.environment.ports import free_ports
 from net.transport.boundary import LOG_LINE
-from tests.differential.peers import etcd_distro
 
 CHECKOUT = Path(__file__).parents[2]
 READY_S = 60.0
 STOP_S = 60.0
 LOOK_S = 0.02
-
-__all__ = ["Member", "NotReadyError", "etcd", "etcd_distro", "etcdutl", "running", "trine"]
 
 
 class NotReadyError(AssertionError):
@@ -172,12 +169,6 @@ def etcd(binary: Path, directory: Path, *flags: str) -> Member:
     command += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
     command += [f"--initial-cluster=default={peer}", *flags]
     return Member("etcd", command, directory, client)
-
-
-def etcdutl() -> Path | None:
-    """The etcdutl that TRINE_ETCDUTL names, else that of etcd-distro; None without both."""
-    given, distro = os.environ.get("TRINE_ETCDUTL"), etcd_distro()
-    return Path(given) if given else distro and distro.with_name("etcdutl")
 
 
 @contextmanager

@@ -20,7 +20,7 @@ from tests.released.checkout import AbsentError, lay_out
 from tests.support.clusters import Cluster
 from tests.support.command import trine as command
 from tests.support.encryption import NEW, OLD, OTHER, SECRET, exposed, key_flag
-from tests.support.members import Member, etcd, etcd_distro, running, trine
+from tests.support.members import Member, etcd, running, trine
 from tests.support.waiting import until
 
 ROTATED = "finished key rotation"
@@ -283,10 +283,10 @@ def test_add_key_leaves_a_file_that_has_no_keys(tmp_path: Path) -> None:
     assert [path.read_text() for path in tmp_path.iterdir()] == ["other text"]
 
 
-def test_data_of_etcd_moves_and_is_taken_over_encrypted(tmp_path: Path, keys: str) -> None:
-    if (binary := etcd_distro()) is None:
-        pytest.skip("etcd-distro is not installed")
-    with running(etcd(binary, tmp_path / "etcd")) as source:
+def test_data_of_etcd_moves_and_is_taken_over_encrypted(
+    etcd_binary: Path, tmp_path: Path, keys: str
+) -> None:
+    with running(etcd(etcd_binary, tmp_path / "etcd")) as source:
         written = write(source, 100)
         source.stop()
         shutil.copytree(source.directory, tmp_path / "taken")
@@ -304,13 +304,11 @@ def test_data_of_etcd_moves_and_is_taken_over_encrypted(tmp_path: Path, keys: st
 
 @pytest.mark.slow
 def test_members_with_other_keys_or_none_catch_up_from_a_snapshot(
-    tmp_path: Path, keys: str
+    etcdctl: Path, tmp_path: Path, keys: str
 ) -> None:
-    if (binary := etcd_distro()) is None:
-        pytest.skip("etcd-distro is not installed")
     own = ([keys], [key_flag(tmp_path / "other", OTHER)], [])
     flags = ("--snapshot-catchup-entries=1", "--election-timeout=2000")
-    cluster = Cluster.of(tmp_path, binary.with_name("etcdctl"), 3, *flags, own_flags=own)
+    cluster = Cluster.of(tmp_path, etcdctl, 3, *flags, own_flags=own)
     written: dict[bytes, bytes] = {}
     try:
         with keeping(tmp_path / "m1", tmp_path / "kept"):

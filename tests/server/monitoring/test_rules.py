@@ -2,14 +2,12 @@
 
 Three members are scraped while healthy, and then through trouble. A scrape stands for hours.
 Trouble of a machine or of time, which a test cannot cause, changes recorded series. In each case
-exactly the expected alerts must fire. promtool is in Debian's package prometheus.
+exactly the expected alerts must fire.
 """
 
 import json
 import re
-import shutil
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +18,7 @@ from server.cli.client import CallError
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
 from tests.support.examined import overgrow
+from tests.support.programs import PROMTOOL
 from tests.support.sources import CHECKOUT
 from tests.support.waiting import until
 
@@ -27,7 +26,6 @@ JOB = 'east "1"'
 RULES = trine("monitoring", "rules", f"--job={JOB}").out
 ALERTS = [rule["alert"] for group in yaml.safe_load(RULES)["groups"] for rule in group["rules"]]
 DASHBOARD = trine("monitoring", "dashboard").out
-PROMTOOL = shutil.which("promtool")
 STEPS = 70
 """Of two minutes each."""
 
@@ -90,10 +88,9 @@ CASES: list[tuple[str, str, Changes]] = [
 
 
 @pytest.fixture(scope="module")
-def recorded(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Scrapes]:
-    if PROMTOOL is None:
-        pytest.skip("no promtool: install Debian's prometheus")
-    etcdctl, quota = Path(sys.executable).parent / "etcdctl", f"--quota-backend-bytes={16 << 20}"
+def recorded(etcdctl: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Scrapes]:
+    PROMTOOL.path()  # Without it, no member needs to start.
+    quota = f"--quota-backend-bytes={16 << 20}"
     cluster = Cluster.of(tmp_path_factory.mktemp("recorded"), etcdctl, 3, quota)
     first, second, third = cluster.members
     found: dict[str, Scrapes] = {"nothing": [], "all down": [{"up": 0}] * 3}
@@ -156,7 +153,7 @@ def evaluate(directory: Path, inputs: object, **checks: Any) -> None:
     whole = {"rule_files": ["rules.yml"], "evaluation_interval": "2m", "tests": [test]}
     (directory / "rules.yml").write_text(RULES)
     (directory / "test.yml").write_text(json.dumps(whole))
-    words = [str(PROMTOOL), "test", "rules", "test.yml"]
+    words = [PROMTOOL.path(), "test", "rules", "test.yml"]
     done = subprocess.run(words, cwd=directory, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
