@@ -15,7 +15,7 @@ descriptor of a file drops all of a process's POSIX locks on it. The -wal carrie
 import os
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import islice
 from typing import Any, TypeAlias
 from urllib.parse import quote
@@ -44,6 +44,7 @@ SqlRow: TypeAlias = tuple[SqlValue, ...]
 
 MEMORY = ":memory:"
 NATIVE_VFS = "unix"
+_STEPS_BETWEEN_SIGNALS = 1_000
 _loading = threading.Lock()
 
 
@@ -111,6 +112,43 @@ class Database:
         cursor.exec_trace = describe
         rows: Iterator[SqlRow] = iter(cursor.execute(sql))
         return names, rows
+
+    def restrict(self, authorizer: Callable[..., int]) -> None:
+        """From now on attach no file, and do only what SQLite's `authorizer` allows.
+
+        Python's signal handlers run during a long query, and end it if they raise.
+        """
+        self._raw.limit(apsw.SQLITE_LIMIT_ATTACHED, 0)
+        self._raw.authorizer = authorizer
+        self._raw.set_progress_handler(lambda: False, _STEPS_BETWEEN_SIGNALS)
+
+    def column_names(self, sql: str) -> list[str]:
+        """Return the column names of the first statement, without running it."""
+        names: list[str] = []
+
+        def describe(cursor: Any, _sql: str, _bindings: object) -> bool:
+            names.extend(column[0] for column in cursor.get_description())
+            return False
+
+        cursor = self._cursor()
+        cursor.exec_trace = describe
+        with suppress(apsw.ExecTraceAbort):
+            cursor.execute(sql)
+        return names
+
+    def rows_of_one(self, sql: str) -> Iterator[SqlRow]:
+        """Yield the rows of one statement. Raises apsw.ExecTraceAbort in place of a second one."""
+        verdicts = iter([True])
+
+        def is_first(_cursor: object, _sql: str, _bindings: object) -> bool:
+            return next(verdicts, False)
+
+        cursor = self._cursor()
+        cursor.exec_trace = is_first
+        # Not `yield from`: it would close the cursor, which fails once the connection is closed.
+        rows: Iterator[SqlRow] = cursor.execute(sql)
+        while (row := next(rows, None)) is not None:
+            yield row
 
     def _cursor(self) -> Any:
         cursor = self._raw.cursor()

@@ -1,9 +1,14 @@
-"""Formats rows for `trine sql`, in several output modes. Pure functions from rows to lines."""
+"""Formats rows for `trine sql`, in several output modes. Pure functions from rows to lines.
+
+No line has a control character, except the line feeds and tabs of a value. Only JSON has each text
+exactly.
+"""
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal, TypeAlias, get_args
 
+from net.observe.escaping import escaped, escaped_json, escaped_lines
 from net.store.connection import SqlRow, SqlValue
 from net.store.errors import StoreError
 
@@ -22,42 +27,48 @@ def mode_of(name: str) -> Mode:
 
 def lines(columns: Sequence[str], rows: Iterable[SqlRow], mode: Mode) -> Iterator[str]:
     """Yield the lines for these rows. Only `table` needs all rows before the first line."""
+    names = [escaped(column) for column in columns]
     match mode:
         case "table":
-            yield from _table(columns, [[text_of(value) for value in row] for row in rows])
+            yield from _table(names, [[text_of(value) for value in row] for row in rows])
         case "list":
             for row in rows:
                 yield "|".join(text_of(value) for value in row)
         case "csv":
-            yield ",".join(map(_quoted, columns))
+            yield ",".join(map(_quoted, names))
             for row in rows:
                 yield ",".join(_quoted(text_of(value)) for value in row)
         case "json":
             yield from _json(columns, rows)
         case "line":
-            yield from _line(columns, rows)
+            yield from _line(names, rows)
         case "plain":
             for row in rows:
                 yield text_of(row[0])
 
 
 def text_of(value: SqlValue) -> str:
-    """Return a value in readable form: blobs as text if they are printable UTF-8, else as hex."""
-    if value is None:
-        return ""
-    if isinstance(value, bytes):
-        try:
-            text = value.decode()
-        except UnicodeDecodeError:
-            return f"x'{value.hex()}'"
-        return text if text.isprintable() or "\n" in text else f"x'{value.hex()}'"
-    return str(value)
+    """Return a value for a terminal: as `without_bytes`, with control characters escaped."""
+    return "" if value is None else escaped_lines(str(without_bytes(value)))
+
+
+def without_bytes(value: SqlValue) -> int | float | str | None:
+    """Return a blob as text if it is a printable line or lines in UTF-8, else as hex."""
+    if not isinstance(value, bytes):
+        return value
+    try:
+        text = value.decode()
+    except UnicodeDecodeError:
+        return f"x'{value.hex()}'"
+    unix = text.replace("\r\n", "\n")
+    is_text = text.isprintable() or ("\n" in text and escaped_lines(unix) == unix)
+    return text if is_text else f"x'{value.hex()}'"
 
 
 def _table(columns: Sequence[str], rows: list[list[str]]) -> Iterator[str]:
     if not columns:
         return
-    cells = [[_one_line(cell) for cell in row] for row in rows]
+    cells = [[escaped(cell) for cell in row] for row in rows]
     widths = [
         max(len(column), *(len(row[place]) for row in cells)) if cells else len(column)
         for place, column in enumerate(columns)
@@ -76,10 +87,6 @@ def _bordered(cells: Sequence[str], widths: Sequence[int]) -> str:
     return "| " + " | ".join(map(str.ljust, cells, widths)) + " |"
 
 
-def _one_line(cell: str) -> str:
-    return cell.replace("\n", "\\n")
-
-
 def _quoted(cell: str) -> str:
     if any(mark in cell for mark in ',"\n\r'):
         return '"' + cell.replace('"', '""') + '"'
@@ -89,8 +96,8 @@ def _quoted(cell: str) -> str:
 def _json(columns: Sequence[str], rows: Iterable[SqlRow]) -> Iterator[str]:
     opening = "["
     for row in rows:
-        values = [text_of(value) if isinstance(value, bytes) else value for value in row]
-        yield opening + json.dumps(dict(zip(columns, values, strict=True)), ensure_ascii=False)
+        fields = dict(zip(columns, map(without_bytes, row), strict=True))
+        yield opening + escaped_json(json.dumps(fields, ensure_ascii=False))
         opening = ","
     yield "]" if opening == "," else "[]"
 

@@ -2,20 +2,21 @@
 
 A statement is refused by its kind before SQLite gets it: SQLite would answer a `DELETE ... LIMIT`
 with a syntax error, and a `DELETE` without matches with nothing, while the operator must learn
-what to do instead. The connection is read-only as well.
+what to do instead. What passes runs under `read_only.py`. The caller limits time and memory.
 
 Every line opens the store again, since the member may start, stop or switch generations.
 """
 
 import re
-from collections.abc import Callable, Iterator
-from contextlib import closing
+from collections.abc import Callable, Generator, Iterator
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from itertools import chain
 
 import apsw
 import attrs
 
 from net.disk import Disk, RealDisk
-from net.store import connection, files, meta, moved, rendering
+from net.store import connection, files, meta, moved, read_only, rendering
 from net.store.connection import Database, SqlRow
 from net.store.encrypted_disk import vfs_of
 from net.store.errors import StoreError, disk_errors
@@ -68,6 +69,12 @@ _ASKING_PRAGMAS = frozenset(
     ]
 )
 _ONLY_QUERIES = "read-only: use SELECT, VALUES, WITH, EXPLAIN, or a PRAGMA that reads"
+ONE_STATEMENT = "one statement at a time: send each in a request of its own"
+TOO_LONG = "the answer is too long: ask for less, with LIMIT"
+_AHEAD_BYTES = 8 << 20
+"""Rows that are read before the first is printed, so that a pager keeps no transaction open."""
+_VALUE_BYTES = 32
+"""About the memory of a value, without its content."""
 
 HELP = """\
 .help             show this text
@@ -87,7 +94,10 @@ class Derived:
 
 
 class Console:
-    """Answers the lines that an operator types. Its only state is the output mode."""
+    """Answers the lines that an operator types. Its only state is the output mode.
+
+    Each query runs inside a block of `limits`, until its last row is read.
+    """
 
     def __init__(
         self,
@@ -96,21 +106,21 @@ class Console:
         mode: Mode = "table",
         disk: Disk | None = None,
         derived: Derived | None = None,
+        limits: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
+        self._limits = limits
         self._derived = derived
         self.mode: Mode = mode
         self._directory = directory
         self._disk = RealDisk() if disk is None else disk
 
-    def answer(self, line: str) -> Iterator[str]:
+    def answer(self, line: str) -> Generator[str]:
         """Yield the lines of output. Raises StoreError, with a sentence for the operator."""
         line = line.strip()
         if line.startswith("."):
             yield from self._command(line)
             return
         for statement in statements(line):
-            if reason := _refusal(statement, self._derived):
-                raise StoreError(reason)
             yield from self._query(statement)
 
     def _command(self, line: str) -> Iterator[str]:
@@ -139,14 +149,18 @@ class Console:
                 raise StoreError(f"unknown command {line}: see .help")
 
     def _query(self, statement: str, *, mode: Mode | None = None) -> Iterator[str]:
-        database = _chosen(open_newest(self._directory, disk=self._disk), self._derived)
-        try:
-            columns, rows = database.columns(statement)
-            yield from rendering.lines(columns, rows, mode or self.mode)
-        except apsw.Error as error:
-            raise StoreError(str(error)) from error
-        finally:
-            database.close()
+        mode = mode or self.mode
+        with self._limits(), _running(self._directory, statement, self._disk, self._derived) as got:
+            columns, rows = got
+            ahead, size = list[SqlRow](), 0
+            for row in rows:
+                ahead.append(row)
+                size += _size_of(row) + _VALUE_BYTES * len(row)
+                # A table needs all rows anyway.
+                if size > _AHEAD_BYTES and mode != "table":
+                    yield from rendering.lines(columns, chain(ahead, rows), mode)
+                    return
+        yield from rendering.lines(columns, ahead, mode)
 
 
 def query(
@@ -161,28 +175,16 @@ def query(
     """Return column names and rows of one query over the newest generation; blobs as text.
 
     Raises StoreError for a statement that is refused, and for an answer beyond `rows_max` or
-    `bytes_max`.
+    `bytes_max`. Text that is not UTF-8 counts as a blob.
     """
-    if reason := _refusal(statement, derived):
-        raise StoreError(reason)
-    database = _chosen(open_newest(directory, disk=disk), derived)
-    try:
-        columns, found = database.columns(statement)
-        rows: list[SqlRow] = []
-        size = 0
+    rows: list[SqlRow] = []
+    size = 0
+    with _running(directory, statement, disk, derived) as (columns, found):
         for row in found:
-            size += sum(len(value) for value in row if isinstance(value, str | bytes))
+            size += _size_of(row)
             if len(rows) >= rows_max or size > bytes_max:
-                raise StoreError("the answer is too long: ask for less, with LIMIT")
-            rows.append(
-                tuple(
-                    rendering.text_of(value) if isinstance(value, bytes) else value for value in row
-                )
-            )
-    except apsw.Error as error:
-        raise StoreError(str(error)) from error
-    finally:
-        database.close()
+                raise StoreError(TOO_LONG)
+            rows.append(tuple(map(rendering.without_bytes, row)))
     return columns, rows
 
 
@@ -248,6 +250,42 @@ def statements(text: str) -> list[str]:
             start = token.end()
     found.append(text[start:])
     return [statement.strip() for statement in found if _outer_words(statement)]
+
+
+@contextmanager
+def _running(
+    directory: str, text: str, disk: Disk | None, derived: Derived | None
+) -> Generator[tuple[list[str], Iterator[SqlRow]]]:
+    """Yield column names and rows of the one statement in a text. Raises StoreError."""
+    found = statements(text) or [text]
+    if len(found) > 1:
+        raise StoreError(ONE_STATEMENT)
+    statement = _without_last_comment(found[0])
+    if reason := _refusal(statement, derived):
+        raise StoreError(reason)
+    is_select = not {"SELECT", "VALUES", "WITH"}.isdisjoint(_outer_words(statement)[:1])
+    with closing(_chosen(open_newest(directory, disk=disk), derived)) as database:
+        try:
+            yield read_only.rows_of(database, statement, is_select=is_select)
+        except apsw.AuthError as error:
+            raise StoreError(_ONLY_QUERIES) from error
+        except apsw.NoMemError as error:
+            raise MemoryError from error  # As Python's own: the caller knows its limit.
+        except apsw.ExecTraceAbort as error:
+            raise StoreError(ONE_STATEMENT) from error
+        except UnicodeError as error:
+            raise StoreError("the statement, or SQLite's answer, is not valid UTF-8") from error
+        except (apsw.Error, ValueError) as error:  # ValueError: a NUL in the statement.
+            raise StoreError(str(error)) from error
+
+
+def _without_last_comment(statement: str) -> str:
+    ends = (token.end() for token in _TOKEN.finditer(statement) if token["space"] is None)
+    return statement[: max(ends, default=0)]
+
+
+def _size_of(row: SqlRow) -> int:
+    return sum(len(value) for value in row if isinstance(value, str | bytes))
 
 
 def _refusal(statement: str, derived: Derived | None) -> str | None:

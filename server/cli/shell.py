@@ -16,6 +16,7 @@ from typing import Final, Literal, TypeVar
 
 import attrs
 import click
+from click.core import ParameterSource
 
 from core.management.database import DATABASE as MANAGEMENT
 from net.observe.escaping import escaped
@@ -36,6 +37,7 @@ from server.configuration.clustering import KnownMember
 from server.configuration.dqlite import ROLES, DqliteFileError, address_of, node_of, read_cluster
 from server.configuration.text_file import TextFileError, read_text
 from server.http.documents import Fields
+from server.management.sql_limits import MEMBER_S_MAX
 
 Format = Literal["tabular", "json"]
 _COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])
@@ -43,6 +45,8 @@ DATABASE: Final = "k8s"
 DATABASES: Final = (DATABASE, MANAGEMENT)
 QUORUM: Final = "/control/cluster?linearizable=true"
 RETRY_S: Final = 0.1
+QUERY_S: Final = MEMBER_S_MAX + 5.0
+"""How long to wait for the answer to a query: until the member has given up."""
 NO_LEADER: Final = "no available leader server found"
 _OTHER_WAYS: Final = {
     ".weight": "members have no weights: voters are chosen by failure domain",
@@ -78,6 +82,8 @@ class Shell:
     clock_s: Callable[[], float] = time.monotonic
     sleep: Callable[[float], None] = time.sleep
     database: str = DATABASE
+    query_s: float | None = None
+    """How long a query may take once it is connected; None: `timeout_s`."""
 
     def process(self, line: str) -> str:
         """Execute a line and return its output. Raises ShellError, ReachError."""
@@ -189,7 +195,7 @@ class Shell:
         fields = {"statement": statement}
         if self.database != DATABASE:
             fields["database"] = self.database
-        _, answer = self._ask("POST", "/control/sql", fields)
+        _, answer = self._ask("POST", "/control/sql", fields, answer_s=self.query_s)
         return list(answer.get("columns", [])), [tuple(row) for row in answer.get("rows", [])]
 
     def _at(self, address: str) -> KnownMember:
@@ -209,6 +215,7 @@ class Shell:
         fields: Fields | None = None,
         *,
         timeout_s: float | None = None,
+        answer_s: float | None = None,
     ) -> tuple[Place, Fields]:
         """Return the first place that answers, and its answer.
 
@@ -218,7 +225,7 @@ class Shell:
         limit_s = timeout_s or self.timeout_s
         for place in self.places:
             try:
-                return place, ask(place, method, path, fields, timeout_s=limit_s)
+                return place, ask(place, method, path, fields, timeout_s=limit_s, answer_s=answer_s)
             except RefusedError:
                 raise
             except ReachError as fault:
@@ -269,7 +276,8 @@ def server_options(command: _COMMAND) -> _COMMAND:
     type=int,
     default=2000,
     show_default=True,
-    help="Timeout of each request in milliseconds.",
+    help="Timeout of each request in milliseconds. Unless it is given, SQL may take as long as "
+    "the member allows.",
 )
 @click.option(
     "--data-dir",
@@ -305,8 +313,10 @@ def shell(
     places = places_of(servers, data_dir, pair_of(cert, key, cacert), is_pinned=cacert is None)
     wanted = Shell(places, format_, timeout / 1000, lambda sentence: tell("shell", sentence))
     wanted.database = database or DATABASE
+    if click.get_current_context().get_parameter_source("timeout") is ParameterSource.DEFAULT:
+        wanted.query_s = QUERY_S
     if command is not None:
-        sys.exit(0 if all(_obey(wanted, line) for line in split(command)) else 1)
+        sys.exit(0 if _obey(wanted, command) else 1)
     if sys.stdin.isatty():
         _converse(wanted)
         return
@@ -359,13 +369,15 @@ def split(command: str) -> list[str]:
 
 
 def _obey(wanted: Shell, line: str) -> bool:
-    try:
-        answer = wanted.process(line.strip().removesuffix(";"))
-    except (ShellError, ReachError) as fault:
-        tell("shell", str(fault))
-        return False
-    if answer:
-        say(answer)
+    """Execute the commands of a line up to the first that fails; return whether none did."""
+    for command in split(line):
+        try:
+            answer = wanted.process(command)
+        except (ShellError, ReachError) as fault:
+            tell("shell", str(fault))
+            return False
+        if answer:
+            say(answer)
     return True
 
 

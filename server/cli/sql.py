@@ -10,7 +10,9 @@ from __future__ import annotations
 import os
 import readline
 import sys
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import closing, contextmanager
+from functools import partial
 from typing import Final, get_args
 
 import click
@@ -18,12 +20,13 @@ import click
 from net.store.encrypted_disk import store_disk
 from net.store.errors import StoreError
 from net.store.rendering import Mode, lines, mode_of
-from net.store.sql import Console
+from net.store.sql import Console, statements
 from server.cli.keys import given_disk, key_options
 from server.cli.output import tell
 from server.cli.shell import (
     DATABASE,
     DATABASES,
+    QUERY_S,
     Shell,
     ShellError,
     pair_of,
@@ -32,9 +35,11 @@ from server.cli.shell import (
 )
 from server.cluster.admin_client import Place, ReachError
 from server.management.sql import derived
+from server.management.sql_limits import memory_for, memory_limited, time_limited
 
 _MODES: Final = get_args(Mode)
 REMOTE_S: Final = 30.0
+TIMEOUT_S: Final = 120
 
 
 @click.command()
@@ -71,6 +76,22 @@ REMOTE_S: Final = 30.0
     show_default=True,
     help="k8s has the keys; k8sd has members, roles, tokens, trust store, settings and backups.",
 )
+@click.option(
+    "--timeout",
+    type=click.IntRange(0, 1 << 31),
+    default=TIMEOUT_S,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time that a query on the files may take; 0: no limit. Meanwhile the WAL of a running "
+    "member grows.",
+)
+@click.option(
+    "--max-memory-bytes",
+    type=click.IntRange(1, 1 << 60),
+    metavar="BYTES",
+    help="Memory that a query on the files may take. [default: 256 MiB and four times the store, "
+    "at most half of what is free]",
+)
 def sql(
     statement: str | None,
     data_dir: str,
@@ -80,22 +101,32 @@ def sql(
     key: str | None,
     cacert: str | None,
     database: str = DATABASE,
+    timeout: int = TIMEOUT_S,
+    max_memory_bytes: int | None = None,
 ) -> None:
     """Run the SQL query STATEMENT, or read queries from the terminal if there is none.
 
     The view `kine` has the columns of the table in k8s-dqlite and kine.
     """
-    mode = mode_of("table" if write_out == "tabular" else write_out)
+    try:
+        mode = mode_of("table" if write_out == "tabular" else write_out)
+    except StoreError as fault:
+        raise click.UsageError(f"{fault}.") from fault
     if servers is not None:
         tls = pair_of(cert, key, cacert)
         places = places_of(servers, data_dir, tls, is_pinned=cacert is None)
         if statement is None:
             raise click.UsageError("with -s give a STATEMENT, or use: trine shell.")
-        sys.exit(0 if _print_remote(places, statement, mode, database) else 1)
+        each = statements(statement) or [statement]
+        sys.exit(0 if all(_print_remote(places, one, mode, database) for one in each) else 1)
     if not os.path.isdir(data_dir):
         raise click.UsageError(f"Directory '{data_dir}' does not exist: give --data-dir, or -s.")
     console = Console(
-        data_dir, mode=mode, disk=store_disk(given_disk(), data_dir), derived=derived(database)
+        data_dir,
+        mode=mode,
+        disk=store_disk(given_disk(), data_dir),
+        derived=derived(database),
+        limits=partial(_limits, data_dir, timeout, max_memory_bytes),
     )
     if statement is not None:
         sys.exit(0 if _print(console, statement) else 1)
@@ -104,6 +135,15 @@ def sql(
         return
     failed = [line for line in sys.stdin if line.strip() and not _print(console, line)]
     sys.exit(1 if failed else 0)
+
+
+@contextmanager
+def _limits(data_dir: str, timeout_s: int, memory_bytes: int | None) -> Generator[None]:
+    with (
+        memory_limited(memory_bytes or memory_for(data_dir), "raise --max-memory-bytes"),
+        time_limited(timeout_s, "raise --timeout"),
+    ):
+        yield
 
 
 def _shell(console: Console) -> None:
@@ -131,8 +171,9 @@ def _shell(console: Console) -> None:
 
 def _print(console: Console, statement: str) -> bool:
     try:
-        for line in console.answer(statement):
-            click.echo(line)
+        with closing(console.answer(statement)) as answer:
+            for line in answer:
+                click.echo(line)
     except StoreError as fault:
         tell("sql", str(fault))
         return False
@@ -141,7 +182,12 @@ def _print(console: Console, statement: str) -> bool:
 
 def _print_remote(places: Sequence[Place], statement: str, mode: Mode, database: str) -> bool:
     asked = Shell(
-        places, "json", REMOTE_S, lambda sentence: tell("sql", sentence), database=database
+        places,
+        "json",
+        REMOTE_S,
+        lambda sentence: tell("sql", sentence),
+        database=database,
+        query_s=QUERY_S,
     )
     try:
         columns, rows = asked.rows(statement)

@@ -95,10 +95,21 @@ def shared_pair(certificate: str, key: str) -> TlsOptions:
 
 
 def ask(
-    place: Place, method: str, path: str, fields: Fields | None = None, *, timeout_s: float
+    place: Place,
+    method: str,
+    path: str,
+    fields: Fields | None = None,
+    *,
+    timeout_s: float,
+    answer_s: float | None = None,
 ) -> Fields:
-    """Return the object that a member answers. Raises ReachError, RefusedError."""
-    document = ask_whole(place, method, path, fields, timeout_s=timeout_s).document
+    """Return the object that a member answers. Raises ReachError, RefusedError.
+
+    `answer_s` replaces `timeout_s` once the request is sent.
+    """
+    document = ask_whole(
+        place, method, path, fields, timeout_s=timeout_s, answer_s=answer_s
+    ).document
     if not isinstance(document, dict):
         raise ReachError(f"{place.url}: this is not the answer of a member.")
     # JSON has no other keys than text.
@@ -106,13 +117,21 @@ def ask(
 
 
 def ask_whole(
-    place: Place, method: str, path: str, fields: Fields | None = None, *, timeout_s: float
+    place: Place,
+    method: str,
+    path: str,
+    fields: Fields | None = None,
+    *,
+    timeout_s: float,
+    answer_s: float | None = None,
 ) -> Reply:
     """Return a member's answer with its headers. Raises ReachError, RefusedError."""
     body = None if fields is None else json.dumps(fields).encode()
     connection = _Connection(place, timeout_s)
     try:
         connection.request(method, path, body)
+        if answer_s is not None:
+            connection.sock.settimeout(answer_s)
         response = connection.getresponse()
         data = response.read(ANSWER_BYTES_MAX + 1)
     except TlsConfigError as fault:

@@ -16,6 +16,7 @@ import attrs
 
 from net.disk import OTHERS
 from net.transport.tls import TlsOptions
+from server.configuration.authorities import authority_notices
 from server.configuration.config import QUOTA_DEFAULT_BYTES, Config, ConfigError
 from server.configuration.data_directories import (
     MOVING,
@@ -58,7 +59,7 @@ def preflight(config: Config) -> Config:
     if faults:
         raise ConfigError(faults)
     notices = (*checked.notices, *_open_to_others(config), *key_file_notices(config.encryption))
-    return attrs.evolve(checked, notices=notices)
+    return attrs.evolve(checked, notices=(*notices, *authority_notices(config)))
 
 
 def is_begun(data_dir: str) -> bool:

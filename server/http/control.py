@@ -12,9 +12,10 @@
     POST /control/trust/..., /join    tokens and certificates: `server.trust.service`
 
 Rule: these paths exist on two listeners alone: the socket file in the data directory, which only
-its owner can open, and the peer port, where changes and SQL are for certificates of members. Ids
-are hexadecimal text. A fault is `{"error": sentence}` with a status that is not 200; membership has
-etcd's texts, since etcd's own service does the work (`net/etcd/cluster.py`).
+its owner can open, and the peer port, where changes and SQL are for certificates of members, or
+as `server.http.peer_rules` says. Ids are hexadecimal text. A fault is `{"error": sentence}` with a
+status that is not 200; membership has etcd's texts, since etcd's own service does the work
+(`net/etcd/cluster.py`).
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from __future__ import annotations
 import os
 from collections import deque
 from collections.abc import Awaitable, Callable
+from functools import partial
 from http import HTTPStatus
 from typing import Final, Protocol
 
@@ -37,8 +39,6 @@ from net.observe.telemetry import Logger
 from net.pb import rpc_pb2 as pb
 from net.peers.hello import Contact
 from net.peers.identity import speaks_for
-from net.store.errors import StoreError
-from net.store.sql import query
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response, internal_error
 from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Role, listen
@@ -57,7 +57,7 @@ from server.http.documents import (
     text_in,
     urls_of,
 )
-from server.management.sql import derived
+from server.http.peer_rules import change_refusal, page_refusal, sql_refusal
 
 SOCKET: Final = "control.sock"
 CLUSTER_ID_HEADER: Final = "X-Etcd-Cluster-ID"
@@ -73,6 +73,8 @@ TICK_S: Final = 0.25
 SQL_WAITING_MAX: Final = 8
 SQL_ROWS_MAX: Final = 100_000
 SQL_BYTES_MAX: Final = 32 << 20
+SQL_REST_DIVISOR: Final = 10
+"""A tenth of a query's time passes before the next begins: a WAL with readers cannot restart."""
 _PATH_MAX: Final = 107
 """The kernel's bound for the name of a socket file."""
 
@@ -202,8 +204,11 @@ class Control:
         in_thread: Callable[[Callable[[], Http1Response]], Awaitable[Http1Response]],
         disk: Disk | None = None,
         boundary: Boundary = NO_BOUNDARY,
+        has_users: Callable[[], bool] = lambda: False,
     ) -> None:
         self.boundary = boundary
+        self._has_users = has_users
+        self._is_stopping = False
         self._member = member
         self._disk = disk
         self._config = config
@@ -213,7 +218,8 @@ class Control:
         url = control_url(config)
         self._socket = str(url) if url is not None else ""
         self._waiting: list[_Waiting] = []
-        self._sql: deque[tuple[Callable[[], Http1Response], Http1Pending]] = deque()
+        self._sql: deque[tuple[str, str, Http1Pending]] = deque()
+        """The queries that wait: statement, database, and where the answer goes."""
         self._has_sql = trio.Event()
         self._has_waiting = trio.Event()
         self.for_members: dict[str, Route] = {}
@@ -226,17 +232,25 @@ class Control:
         is_peer_port = peer.role in (Role.PEER, Role.GUEST)
         return is_peer_port or bool(self._socket and peer.url == self._socket)
 
+    def page_refusal(self, request: Http1Request, peer: PeerInfo) -> Http1Response | None:
+        """Return the answer to a request on the peer port that a web page may have sent."""
+        if peer.role not in (Role.PEER, Role.GUEST):
+            return None
+        urls = [url for each in self._member.members() for url in each.peer_urls]
+        return page_refusal(request, peer, self._config, (*urls, *self._config.advertise_peer))
+
     def answer(self, request: Http1Request, peer: PeerInfo) -> Http1Response | Http1Pending | None:
         """Answer a request on such a connection; None for an unknown path."""
         if peer.role is Role.GUEST:
             return self._answer_guest(request)
+        refusal = partial(self._refusal, request.path, peer)
         reading = {
             "/members": self._members,
             "/control/cluster": lambda: self._cluster(request),
             "/control/describe": self._describe,
         }
         changing = {
-            "/control/join": self._join,
+            "/control/join": lambda fields: self._join(fields, refusal()),
             "/control/remove": self._remove,
             "/control/promote": self._promote,
             "/control/update": self._update,
@@ -256,7 +270,17 @@ class Control:
             return reading[path]()
         if not self._may_change(peer):
             return fault("the certificate does not belong to a member", HTTPStatus.FORBIDDEN)
+        if path != "/control/join" and (refused := refusal()) is not None:
+            return refused
         return _posted(changing[path], request)
+
+    def _refusal(self, path: str, peer: PeerInfo) -> Http1Response | None:
+        """Return the answer to a caller of the peer port who would get around the client port."""
+        if peer.role is not Role.PEER:
+            return None
+        rule = sql_refusal if path == "/control/sql" else change_refusal
+        sentence = rule(peer, self._config, has_users=self._has_users())
+        return None if sentence is None else fault(sentence, HTTPStatus.FORBIDDEN)
 
     def _answer_guest(self, request: Http1Request) -> Http1Response | Http1Pending:
         route = self.for_guests.get(request.path)
@@ -280,15 +304,19 @@ class Control:
         return any(speaks_for(peer, each, contacts) for each in contacts)
 
     async def run(self) -> None:
-        """Run queries in threads, one after the other, and end requests that time out."""
+        """Run queries, one after the other, and end requests that time out."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._run_sql)
-            while True:
-                await self._has_waiting.wait()
-                await trio.sleep(TICK_S)
-                self._expire()
-                if not self._waiting:
-                    self._has_waiting = trio.Event()
+            try:
+                while True:
+                    await self._has_waiting.wait()
+                    await trio.sleep(TICK_S)
+                    self._expire()
+                    if not self._waiting:
+                        self._has_waiting = trio.Event()
+            finally:
+                # The nursery waits for the thread of a query, which trio cannot cancel.
+                self._is_stopping = True
 
     # Reading.
 
@@ -330,7 +358,8 @@ class Control:
 
     # Changing.
 
-    def _join(self, fields: Fields) -> Http1Response | Http1Pending:
+    def _join(self, fields: Fields, refusal: Http1Response | None) -> Http1Response | Http1Pending:
+        """Add a learner. One that an operator has added gets its answer despite a `refusal`."""
         urls = urls_of(fields)
         known = [one for one in self._member.members() if set(one.peer_urls) & set(urls)]
         if known and known[0].name and not known[0].is_named:
@@ -343,6 +372,8 @@ class Control:
             )
         if known:
             return document({**self._view(), "joined": f"{known[0].id:x}"})
+        if refusal is not None:
+            return refusal
         message = pb.MemberAddRequest(peerURLs=urls, isLearner=True).SerializeToString()
 
         def added(answer: bytes) -> Fields:
@@ -414,12 +445,11 @@ class Control:
     # SQL.
 
     def _query(self, fields: Fields) -> Http1Response | Http1Pending:
+        self._sql = deque(each for each in self._sql if each[-1].is_wanted)
         if len(self._sql) >= SQL_WAITING_MAX:
             return fault("too many queries are waiting", HTTPStatus.SERVICE_UNAVAILABLE)
-        statement, directory = text_in(fields, "statement"), self._config.data_dir
-        database = str(fields.get("database"))
         pending = Http1Pending()
-        self._sql.append((lambda: _queried(directory, statement, database, self._disk), pending))
+        self._sql.append((text_in(fields, "statement"), str(fields.get("database")), pending))
         self._has_sql.set()
         return pending
 
@@ -428,11 +458,21 @@ class Control:
             await self._has_sql.wait()
             self._has_sql = trio.Event()
             while self._sql:
-                work, pending = self._sql.popleft()
+                statement, database, pending = self._sql.popleft()
                 if pending.is_wanted:
+                    began_ms = self._now_ms()
+                    work = partial(self._queried, statement, database, pending)
                     response = await self.boundary.wait(Entrance.CONTROL, self._in_thread(work))
                     pending.answer(internal_error() if response is FAILED else response)
                     self._wake()
+                    await trio.sleep((self._now_ms() - began_ms) / 1000 / SQL_REST_DIVISOR)
+
+    def _queried(self, statement: str, database: str, pending: Http1Pending) -> Http1Response:
+        """Return the result of a query; runs in a thread. Every error of the query is an answer."""
+        from server.http.queries import Query, answer_to  # Most members never need it.
+
+        query = Query(self._config.data_dir, statement, database, SQL_ROWS_MAX, SQL_BYTES_MAX)
+        return answer_to(query, self._disk, lambda: pending.is_wanted and not self._is_stopping)
 
 
 def _posted(route: Route, request: Http1Request) -> Http1Response | Http1Pending:
@@ -455,19 +495,3 @@ def _known(member: pb.Member) -> KnownMember:
 
 def _nothing(_: bytes) -> Fields:
     return {}
-
-
-def _queried(directory: str, statement: str, database: str, disk: Disk | None) -> Http1Response:
-    """Return the result of a query; runs in a thread. Every error of the query is an answer."""
-    try:
-        columns, rows = query(
-            directory,
-            statement,
-            rows_max=SQL_ROWS_MAX,
-            bytes_max=SQL_BYTES_MAX,
-            disk=disk,
-            derived=derived(database),
-        )
-    except (StoreError, OSError) as error:
-        return fault(str(error), HTTPStatus.BAD_REQUEST)
-    return document({"columns": columns, "rows": rows})

@@ -125,7 +125,8 @@ class HttpEndpoint:
         self, request: Http1Request, peer: PeerInfo
     ) -> Http1Response | Http1Pending | None:
         if peer.role not in _FOR_CLIENTS:
-            return self._answer(request, peer)
+            refusal = None if self.control is None else self.control.page_refusal(request, peer)
+            return refusal or self._answer(request, peer)
         refusal = self._access.refusal(request, is_secure=peer.is_secure)
         if refusal is not None:
             return refusal

@@ -99,6 +99,7 @@ class ControlServices:
             in_thread=ground.in_thread,
             disk=ground.directory(config).disk,
             boundary=port.boundary,
+            has_users=lambda: opened.driver.node.state.auth.enabled,
         )
         self._bulletin = ClusterFiles(
             presence, config, log, tell=self.control.update_own, in_thread=ground.in_thread

@@ -4,6 +4,8 @@ import json
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+
 from tests.support.command import Told, trine
 from tests.support.control_endpoint import serving_control
 from tests.support.stores import History, new_store
@@ -74,3 +76,39 @@ def test_a_directory_that_is_not_there_is_told(tmp_path: Path) -> None:
     told = trine("sql", f"--data-dir={tmp_path}/none", "select 1")
     assert told.code == 2
     assert "does not exist: give --data-dir, or -s." in told.err
+
+
+ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
+
+
+@pytest.mark.full
+def test_a_query_on_the_files_ends_at_its_deadline_and_the_next_one_runs(tmp_path: Path) -> None:
+    where, lines = f"--data-dir={directory(tmp_path)}", f"{ENDLESS}SELECT max(i) FROM n\nSELECT 7\n"
+    assert trine("sql", where, "--timeout=1", "-wlist", stdin=lines) == Told(
+        1, "7\n", "trine sql: the query did not end within 1 s: ask for less, or raise --timeout\n"
+    )
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("database", ["k8s", "k8sd"])
+def test_rows_for_a_table_count_as_memory_of_the_query(tmp_path: Path, database: str) -> None:
+    options = f"--data-dir={directory(tmp_path)}", f"--database={database}"
+    statement = ENDLESS + "SELECT zeroblob(1000000) FROM n"
+    assert trine("sql", *options, f"--max-memory-bytes={32 << 20}", statement) == Told(
+        1,
+        "",
+        "trine sql: the query needs more than 32.0 MiB of memory: sort and group fewer rows or "
+        "columns, or raise --max-memory-bytes\n",
+    )
+
+
+def test_a_member_gets_each_statement_in_a_request_of_its_own() -> None:
+    rows = {"columns": ["a"], "rows": [["\x1b[2J"]]}
+    with serving_control(lambda *_: (200, rows, {})) as at:
+        address = at.url.removeprefix("http://")
+        told = trine("sql", "-s", address, "-wlist", "SELECT ';'; SELECT 2;")
+    assert told == Told(0, "\\x1b[2J\n" * 2, "")
+    assert [fields for *_, fields in at.asked] == [
+        {"statement": "SELECT ';'"},
+        {"statement": "SELECT 2"},
+    ]

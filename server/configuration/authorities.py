@@ -1,0 +1,42 @@
+"""Whether a client's certificate can pass for a member's, because both ports trust its issuer."""
+
+from collections.abc import Iterator
+
+from net.transport.certificates import certificates_in, key_fingerprint, read_pem
+from server.configuration.config import Config
+from server.configuration.settings import Notice
+
+
+def shares_authority(config: Config) -> bool:
+    """Whether one authority signs clients and members, and nothing else tells them apart.
+
+    It reads the files of the authorities, which may be replaced while the member runs.
+    """
+    client, peer = config.client_tls, config.peer_tls
+    if client is None or peer is None or not client.client_cert_required:
+        return False
+    if config.peer_pinned or config.trust is not None:
+        return False
+    if peer.allowed_common_names or peer.allowed_hostnames:
+        return False
+    if client.trusted_ca_file is None or peer.trusted_ca_file is None:
+        return client.trusted_ca_file == peer.trusted_ca_file  # Both: those of the machine.
+    try:
+        return not _keys_in(client.trusted_ca_file).isdisjoint(_keys_in(peer.trusted_ca_file))
+    except OSError:
+        return True  # The listeners keep their old authorities, which may be the same.
+
+
+def authority_notices(config: Config) -> Iterator[Notice]:
+    """Yield the warning about such a configuration, if the member has a peer port with TLS."""
+    if any(url.is_secure for url in config.listen_peer) and shares_authority(config):
+        yield Notice(
+            "one authority signs clients and members: a client's certificate can pass for a "
+            "member's on the peer port, where users and roles do not hold",
+            {"instead": "--peer-cert-allowed-cn, or another --peer-trusted-ca-file"},
+        )
+
+
+def _keys_in(path: str) -> set[str]:
+    # By key: a renewed certificate of an authority verifies the same signatures.
+    return set(map(key_fingerprint, certificates_in(read_pem(path)[0])))
