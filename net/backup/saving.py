@@ -4,7 +4,7 @@ Writing etcd's format takes seconds of CPU. A thread would hold the interpreter 
 loop that wakes every 2 ms is then 5 ms late, against 0.1 ms beside another process. So a process
 reads the store in one transaction and writes the file. It has a lower priority than the member.
 
-    python -m net.backup.saving STORE SNAPSHOT      prints the result, or what is wrong, as JSON
+    python -P -m net.backup.saving STORE SNAPSHOT   prints the result, or what is wrong, as JSON
 
 With a third argument, `encrypted`, it reads the keys of both files from standard input.
 """
@@ -67,7 +67,7 @@ def beside(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
     keyring = keyring_of(disk)
     mode = () if keyring is None else (_ENCRYPTED,)
     with subprocess.Popen(
-        (sys.executable, "-m", "net.backup.saving", store.path, path, *mode),
+        (sys.executable, "-P", "-m", "net.backup.saving", store.path, path, *mode),
         stdin=subprocess.DEVNULL if keyring is None else subprocess.PIPE,
         stdout=subprocess.PIPE,
         env=python_environment(),
@@ -90,9 +90,20 @@ def beside(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
 
 
 def python_environment() -> dict[str, str]:
-    """Return the environment in which another Python process imports this build."""
-    paths = os.pathsep.join(filter(None, (_ROOT, os.environ.get("PYTHONPATH"))))
-    return {**os.environ, "PYTHONPATH": paths}
+    """Return the environment in which another Python process imports this build.
+
+    It does not import from the working directory, nor from where this process was told not to
+    (`python -I`, as the Debian package runs it).
+    """
+    environment = {
+        name: value
+        for name, value in os.environ.items()
+        if not (sys.flags.ignore_environment and name.startswith("PYTHON"))
+    }
+    if sys.flags.no_user_site:
+        environment["PYTHONNOUSERSITE"] = "1"
+    paths = os.pathsep.join(filter(None, (_ROOT, environment.get("PYTHONPATH"))))
+    return {**environment, "PYTHONPATH": paths, "PYTHONSAFEPATH": "1"}
 
 
 def _result(path: str, told: bytes) -> Backup | SavingFailed:

@@ -80,7 +80,10 @@ class KeySource:
                 start_new_session=True,
             )
         except (OSError, ValueError) as error:
-            raise KeysUnreadable(f"cannot run the key command: {error}") from error
+            # A shell would take NAME=SECRET for a variable; here it is the missing program's name.
+            is_variable = isinstance(error, OSError) and "=" in str(error.filename)
+            reason = "it runs without a shell: write env NAME=VALUE ..." if is_variable else error
+            raise KeysUnreadable(f"cannot run the key command: {reason}") from None
 
 
 def _outputs(process: "subprocess.Popen[bytes]", deadline: float) -> tuple[bytes, bytes]:

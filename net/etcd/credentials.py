@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol
 
 from core.auth.permissions import ANONYMOUS, Identity, root_refusal
 from core.events.inputs import CommandReceived, QueryReceived
-from core.model.errors import INVALID_AUTH_TOKEN, USER_EMPTY, Failure
+from core.model.errors import AUTH_OLD_REVISION, INVALID_AUTH_TOKEN, USER_EMPTY, Failure
 from core.model.operations import AuthenticatedCommand, AuthenticatedQuery
 from core.node import Node
 from net.event_loop.driver import DriverInput
@@ -45,8 +45,12 @@ class SignedTokens(Protocol):
         """Return the user that a token names; None for one that is forged or too old."""
         ...
 
-    def sign(self, user: str, auth_revision: int) -> str | Failure:
+    def sign(self, user: str, auth_revision: int, password_hash: bytes = b"") -> str | Failure:
         """Return a token for a user. Takes up to some milliseconds."""
+        ...
+
+    def is_for(self, text: str, password_hash: bytes) -> bool:
+        """Whether a token that `identity` has just accepted was given for this password."""
         ...
 
 
@@ -91,6 +95,12 @@ class Credentials:
         node = self._node
         if self.signed is not None:
             found = self.signed.identity(text)
+            if found is not None and found.auth_revision < node.state.auth.revision:
+                # The core refuses such a token for keys. For root's calls it looks at the name
+                # alone, and all releases must apply the log alike: so the check is here.
+                holder = node.state.auth.users.get(found.name)
+                if holder is None or not self.signed.is_for(text, holder.password_hash):
+                    return AUTH_OLD_REVISION
         else:
             user = node.tokens.user_of(node.state.auth, text, node.now_ms)
             found = None if user is None else Identity(user, node.state.auth.revision)

@@ -2,12 +2,16 @@
 
 Any member with the public key accepts them, and so after a restart too. A change of users makes
 them old, so clients log in again. With a public key alone tokens are accepted, but not issued.
+
+Trine adds the claim `stamp`, which changes with the user's password. It tells nothing about the
+password: it is a digest of the salted hash.
 """
 
 import math
 import time
 from collections import OrderedDict
 from collections.abc import Callable
+from hashlib import sha256
 from typing import Any, NamedTuple, cast
 from warnings import filterwarnings
 
@@ -43,6 +47,7 @@ filterwarnings("ignore", category=InsecureKeyLengthWarning)
 class _Claims(NamedTuple):
     identity: Identity
     ends_s: float
+    stamp: object
 
 
 class JwtTokens:
@@ -80,7 +85,7 @@ class JwtTokens:
             return None
         return claims.identity
 
-    def sign(self, user: str, auth_revision: int) -> str | Failure:
+    def sign(self, user: str, auth_revision: int, password_hash: bytes = b"") -> str | Failure:
         """Return a token for a user."""
         if self._private is None:
             return VERIFY_ONLY
@@ -89,7 +94,13 @@ class JwtTokens:
             "revision": auth_revision,
             "exp": int(self._now_s() + self._ttl_s),
         }
+        if password_hash:
+            claims["stamp"] = _stamp(password_hash)
         return jwt.encode(claims, self._private, algorithm=self._method)
+
+    def is_for(self, text: str, password_hash: bytes) -> bool:
+        """Whether a token that `identity` has just accepted was given for this password."""
+        return self._known[text].stamp == _stamp(password_hash)
 
     def _read(self, text: str) -> _Claims | None:
         try:
@@ -102,7 +113,11 @@ class JwtTokens:
         is_whole = all(isinstance(each, int | float) for each in numbers)
         if not isinstance(user, str) or not is_whole or self._now_s() < begins_s:
             return None
-        return _Claims(Identity(user, int(cast(float, revision))), ends_s)
+        return _Claims(Identity(user, int(cast(float, revision))), ends_s, claims.get("stamp"))
+
+
+def _stamp(password_hash: bytes) -> str:
+    return sha256(password_hash).hexdigest()[:16]
 
 
 def _key(method: str, path: str) -> Any:  # any: each method has keys of its own type

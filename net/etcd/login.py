@@ -138,7 +138,7 @@ class _Login(Call):
         def job() -> str | Failure | None:
             if not is_right(password, password_hash):
                 return AUTH_FAILED
-            return None if signed is None else signed.sign(name, revision)
+            return None if signed is None else signed.sign(name, revision, password_hash)
 
         if not logins.passwords.run_for(self, job, self._checked):
             self._give_up(TOO_MANY_REQUESTS)

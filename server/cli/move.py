@@ -274,8 +274,14 @@ def _serve(config: Config, flags: tuple[str, ...]) -> NoReturn:
     peers = config.listen_peer if config.listen_peer_given else ()
     urls = (*config.listen_client, *config.listen_http, *config.listen_metrics, *peers)
     addresses = [f"{url.host}:{url.port}" for url in urls if not url.path]
-    # -P: a folder named server in the working directory is not Trine's.
-    command = [sys.executable, "-P", "-m", "server.cli.successor", *addresses]
+    # -P, or -I which implies it: a folder named server in the working directory is not Trine's.
+    command = [
+        sys.executable,
+        "-I" if sys.flags.isolated else "-P",
+        "-m",
+        "server.cli.successor",
+        *addresses,
+    ]
     os.execv(sys.executable, [*command, "serve", f"--data-dir={config.data_dir}", *flags])
 
 

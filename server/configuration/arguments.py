@@ -9,7 +9,8 @@ known one.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 
 import attrs
 
@@ -17,6 +18,12 @@ from server.configuration.flags import Flag, nearest
 
 _JOIN_TOKEN = "trine1.e"
 """How every token of `server.trust.join_token` begins: its prefix, and zlib's header."""
+
+
+SECRET_FLAGS = frozenset(
+    {"join", "encryption-key-command", "discovery-password", "discovery-proxy", "discovery-token"}
+)
+"""Their values may hold credentials, and appear in no message and not in /debug/vars."""
 
 
 class ArgumentError(Exception):
@@ -29,7 +36,7 @@ class ConfigFileError(Exception):
 
 @attrs.frozen
 class Setting:
-    """The text of a setting, and how it was written (for messages)."""
+    """The text of a setting, and how it was written (for messages, so without secrets)."""
 
     text: str
     origin: str
@@ -61,8 +68,26 @@ def read_arguments(args: Sequence[str], flags: Mapping[str, Flag]) -> dict[str, 
             raise ArgumentError(unknown(name, flags))
         if not has_value:
             value = _next_value(flag, rest, arg)
-        settings[name] = Setting(value, f"--{name}={value}")
+        settings[name] = Setting(value, f"--{name}={shown(name, value)}")
     return settings
+
+
+def shown(name: str, value: str) -> str:
+    """Return the value of a flag as others may see it."""
+    return "REDACTED" if name in SECRET_FLAGS else value
+
+
+def without_secrets(words: Sequence[str]) -> Iterator[str]:
+    """Yield a command line as others may see it."""
+    for before, word in pairwise(("", *words)):
+        flag, has_value, value = word.partition("=")
+        owner = before.lstrip("-").removesuffix("\r")
+        if before.startswith("-") and owner in SECRET_FLAGS:
+            yield shown(owner, word)
+        elif has_value and flag.startswith("-"):
+            yield f"{flag}={shown(flag.lstrip('-'), value)}"
+        else:
+            yield word
 
 
 def unknown(name: str, flags: Mapping[str, Flag]) -> str:

@@ -16,7 +16,7 @@ from typing import Final
 
 import yaml
 
-from server.configuration.arguments import ConfigFileError, Setting
+from server.configuration.arguments import ConfigFileError, Setting, shown
 from server.configuration.flags import Flag, nearest
 from server.configuration.text_file import not_yaml
 
@@ -114,7 +114,7 @@ def _add(
         text = _as_flag_text(node.value, flag)
     else:
         raise ConfigFileError(f"{_place(path, node)}: {name} takes one value, not settings.")
-    settings[name] = Setting(text, f"{name}: {text} ({_place(path, node)})")
+    settings[name] = Setting(text, f"{name}: {shown(name, text)} ({_place(path, node)})")
 
 
 def _as_flag_text(text: str, flag: Flag) -> str:

@@ -12,7 +12,7 @@ from typing import Final
 
 import attrs
 
-from server.configuration.arguments import ConfigFileError, Setting
+from server.configuration.arguments import ConfigFileError, Setting, shown
 from server.configuration.flags import SECTIONS, Flag, by_name, nearest, variable
 from server.configuration.ignored_flags import INERT_SECTIONS, REFUSED_SECTION
 from server.configuration.text_file import TextFileError
@@ -69,7 +69,7 @@ def gather(
         Notice(
             "setting ignored: a configuration file is given, and it replaces flags and "
             "environment variables",
-            {"setting": _logged(name, setting), "config_file": file.text},
+            {"setting": setting.origin, "config_file": file.text},
         )
         for name, setting in ignored
         if name != "config-file"
@@ -94,18 +94,13 @@ def _merged(
     shadowed = tuple(
         Notice(
             "environment variable ignored: the command line sets the same option",
-            {"setting": _logged(name, setting), "flag": f"--{name}"},
+            {"setting": setting.origin, "flag": f"--{name}"},
         )
         for name, setting in sorted(from_environment.items())
         if name not in kept
     )
     given = {**kept, **arguments}
     return Settings(given, (*shadowed, *_unknown_variables(environment)))
-
-
-def _logged(name: str, setting: Setting) -> str:
-    """Return how a setting was written, without the secret of a token."""
-    return setting.origin.partition("=")[0] if name == "join" else setting.origin
 
 
 def _read_environment(environment: Mapping[str, str]) -> dict[str, Setting]:
@@ -116,7 +111,7 @@ def _read_environment(environment: Mapping[str, str]) -> dict[str, Setting]:
         # `docker --env-file` keeps the carriage returns of Windows line endings.
         value = environment.get(key, "").removesuffix("\r")
         if value:
-            settings[name] = Setting(value, f"{key}={value}")
+            settings[name] = Setting(value, f"{key}={shown(name, value)}")
     return settings
 
 

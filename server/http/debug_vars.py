@@ -10,16 +10,15 @@ import json
 import os
 import resource
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
+from collections.abc import Mapping
 from typing import Final
 
 import attrs
 
 from net.transport.http1 import Http1Response
+from server.configuration.arguments import without_secrets
 
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
-_JOIN: Final = ("--join", "-join")
 
 
 @attrs.frozen
@@ -38,7 +37,7 @@ def page(raft: RaftStatus) -> Http1Response:
     """Return the answer: one variable a line, as Go's expvar writes them."""
     soft_limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     variables: dict[str, object] = {
-        "cmdline": list(_without_token(sys.orig_argv)),
+        "cmdline": list(without_secrets(sys.orig_argv)),
         "file_descriptor_limit": soft_limit,
         "memstats": {
             "Sys": _resident_bytes(),
@@ -49,18 +48,6 @@ def page(raft: RaftStatus) -> Http1Response:
     lines = (f'"{name}": {json.dumps(value)}' for name, value in variables.items())
     text = "{\n" + ",\n".join(lines) + "\n}\n"
     return Http1Response(200, text.encode(), "application/json; charset=utf-8")
-
-
-def _without_token(words: Sequence[str]) -> Iterator[str]:
-    """Yield a command line without its join token, which may still admit a member."""
-    for before, word in pairwise(("", *words)):
-        flag, has_value, _ = word.partition("=")
-        if before in _JOIN:
-            yield "REDACTED"
-        elif has_value and flag in _JOIN:
-            yield f"{flag}=REDACTED"
-        else:
-            yield word
 
 
 def _resident_bytes() -> int:

@@ -5,6 +5,7 @@ be in the table `trust_store`. A member that is behind, new or restored lacks ro
 order to get them. So it also accepts the keys of a copy, until it has caught up.
 """
 
+import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Self
 
@@ -78,7 +79,8 @@ class TrustCopy:
 class TrustStore:
     """The keys that one member accepts. Threads that dial read it; the main thread changes it."""
 
-    def __init__(self) -> None:
+    def __init__(self, now_s: Callable[[], float] = time.time) -> None:
+        self._now_s = now_s
         self._state: Callable[[], State] = State
         self._assumed: Mapping[str, TrustedKey] = {}
 
@@ -112,6 +114,9 @@ class TrustStore:
         key = self.find(names.key_fingerprint)
         if key is None or key.name != names.common_name:
             return f"the key of {names.common_name} is not in the trust store: see trine certs list"
+        # Not by the certificate's own date: a removed member can sign the key again.
+        if 0 < key.expires < int(self._now_s()):
+            return f"the key of {key.name} has expired: renew it with trine certs client"
         return None
 
     def peer_refusal(self, names: CertificateNames) -> str | None:

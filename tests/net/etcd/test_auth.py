@@ -9,6 +9,8 @@ import pytest
 from core.auth.commands import AuthEnable, Authenticate, UserAdd, UserGrantRole
 from core.events.inputs import Committed
 from core.model.codec import ProposalId, Proposed
+from net.etcd.jwt_settings import JwtSettings
+from net.etcd.jwt_tokens import JwtTokens
 from net.etcd.passwords import hash_of, is_right
 from net.observe.telemetry import Logger, Sink
 from net.pb import auth_pb2, lock_pb2, rpc_pb2
@@ -254,3 +256,44 @@ def test_a_lock_is_taken_with_the_rights_of_its_client(world: GrpcWorld, root: C
     assert stranger.refused(lock, request) == (2, NO_USER[1])
     assert ann.refused(lock, request) == (2, DENIED[1])
     assert root.call(lock, request).key == b"a/7"  # type: ignore[attr-defined]
+
+
+def test_a_signed_token_ends_with_its_password_and_its_user(
+    world: GrpcWorld, root: Client, tmp_path: Path
+) -> None:
+    add(root, "bob", "first", "root")
+    (tmp_path / "secret").write_bytes(b"s" * 32)
+    tokens = JwtTokens(JwtSettings("HS256", "", str(tmp_path / "secret")))
+    world.maintenance.auth.credentials.signed = tokens
+    bob, foreign, old = (
+        world.connect(),
+        world.connect(),
+        (3, "etcdserver: revision of auth store is old"),
+    )
+    log_in(root, "root", "secret")
+    log_in(bob, "bob", "first")
+    foreign.token = tokens.sign("root", world.inner.node.state.auth.revision)
+    foreign.call(AUTH + "UserList", auth_pb2.AuthRequest())
+    calls = {
+        AUTH + "UserAdd": auth_pb2.AuthUserAddRequest(name="x", password="y"),
+        AUTH + "AuthDisable": auth_pb2.AuthRequest(),
+        KV + "Compact": rpc_pb2.CompactionRequest(revision=1),
+        LEASE + "LeaseGrant": rpc_pb2.LeaseGrantRequest(TTL=60),
+        MAINTENANCE + "Defragment": rpc_pb2.DefragmentRequest(),
+        CLUSTER + "MemberRemove": rpc_pb2.MemberRemoveRequest(ID=9),
+    }
+
+    def refusals(client: Client) -> set[object]:
+        return {client.refused(path, request) for path, request in calls.items()}
+
+    # As on etcd, one token makes a series of changes.
+    add(bob, "cy", "pass", "root")
+    assert refusals(foreign) == {old}
+    changed = auth_pb2.AuthUserChangePasswordRequest(name="bob", password="second")
+    root.call(AUTH + "UserChangePassword", changed)
+    assert refusals(bob) == {old}
+    log_in(bob, "bob", "second")
+    root.call(AUTH + "UserDelete", auth_pb2.AuthUserDeleteRequest(name="bob"))
+    assert refusals(bob) == {old}
+    add(root, "bob", "second", "root")
+    assert refusals(bob) == {old}
