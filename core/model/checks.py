@@ -3,18 +3,23 @@
 Source: etcd server/etcdserver/api/v3rpc/key.go (behaviour, not code).
 """
 
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Sequence
+
 from core.model.errors import (
     DUPLICATE_KEY,
     EMPTY_KEY,
     INVALID_SORT_OPTION,
     KEY_NOT_FOUND,
     LEASE_PROVIDED,
+    REQUEST_TOO_LARGE,
     STREAM_NO_FILTERS,
     STREAM_NO_SORT,
     TOO_MANY_OPS,
     VALUE_PROVIDED,
     Failure,
 )
+from core.model.limits import MEMBER_TEXT_CHARS_MAX, MEMBER_URLS_MAX
 from core.model.operations import DeleteRange, Operation, Put, Range, SortOrder, SortTarget, Txn
 
 KeySpan = tuple[bytes, bytes]
@@ -60,13 +65,23 @@ def check_delete(command: DeleteRange) -> Failure | None:
 def check_txn(txn: Txn, ops_max: int) -> Failure | None:
     """Refuse a transaction that is too long, has an invalid operation, or puts a key twice.
 
-    The duplicate check runs after the others, over `success` and then `failure`.
+    The duplicate check runs after the others, over `success` and then `failure`. Beyond etcd's
+    rules, at most twice `ops_max` compares may name a range: every member must evaluate them,
+    however many keys the ranges have by then.
     """
     return (
         _check_operations(txn, ops_max)
         or check_duplicates(txn.success)
         or check_duplicates(txn.failure)
+        or (TOO_MANY_OPS if _count_range_compares(txn) > 2 * ops_max else None)
     )
+
+
+def check_member(urls: Sequence[str], name: str = "") -> Failure | None:
+    """Refuse a member with too many URLs, or with too long ones."""
+    if len(urls) > MEMBER_URLS_MAX or len(name) + sum(map(len, urls)) > MEMBER_TEXT_CHARS_MAX:
+        return REQUEST_TOO_LARGE
+    return None
 
 
 def has_default_order(query: Range) -> bool:
@@ -109,43 +124,97 @@ def _check_operation(op: Operation | None, ops_max: int) -> Failure | None:
             return KEY_NOT_FOUND
 
 
-def check_duplicates(ops: tuple[Operation, ...]) -> Failure | None:
-    if len(ops) == 1 and type(ops[0]) is not Txn:
-        return None
-    return None if _intervals(ops) is not None else DUPLICATE_KEY
-
-
-def _intervals(ops: tuple[Operation, ...]) -> tuple[set[bytes], list[KeySpan]] | None:
-    """Return the keys put and the spans deleted by one branch, or None if they collide.
-
-    Deletes of this level and of nested branches may overlap each other. A delete with the range
-    end "\\0" collides with no put here, as in etcd, whose interval for it is inverted.
-    """
-    spans = [_span(op) for op in ops if type(op) is DeleteRange]
-    puts: set[bytes] = set()
-    for op in ops:
+def _count_range_compares(txn: Txn) -> int:
+    count = 0
+    for compare in txn.compares:
+        count += bool(compare.range_end)
+    for op in (*txn.success, *txn.failure):
         if type(op) is Txn:
-            taken = _intervals(op.success)
-            other = _intervals(op.failure) if taken is not None else None
-            if taken is None or other is None:
-                return None
-            # Only one branch runs, so a key in both is put once.
-            for key in taken[0] | other[0]:
-                if key in puts or _covered(key, spans):
-                    return None
-            puts |= taken[0] | other[0]
-            spans += taken[1] + other[1]
-    for op in ops:
-        if type(op) is Put:
-            if op.key in puts or _covered(op.key, spans):
-                return None
-            puts.add(op.key)
-    return puts, spans
+            count += _count_range_compares(op)
+    return count
+
+
+def check_duplicates(ops: tuple[Operation, ...]) -> Failure | None:
+    """Refuse a branch that puts a key twice, or puts a key that it deletes. Cost O(n log n)."""
+    if not ops or (len(ops) == 1 and type(ops[0]) is not Txn):
+        return None
+    writes = _Writes()
+    return DUPLICATE_KEY if writes.puts_twice(ops, ()) or writes.puts_deleted() else None
+
+
+_Hidden = tuple[int, ...]
+"""Begins and ends, ascending, of the numbers of the writes that never run together with a put:
+those in `success` of each transaction that has the put in `failure`."""
+_ENDS, _BEGINS, _PUTS = range(3)
+"""What happens at one key, in this order."""
+
+
+class _Writes:
+    """The writes of a branch, numbered in etcd's order: deletes, nested transactions, puts.
+
+    A put collides with the earlier writes that are not hidden from it. Deletes may overlap each
+    other. A delete with the range end "\\0" collides with no put, as in etcd, whose interval for it
+    is inverted.
+    """
+
+    __slots__ = ("_events", "_has_deletes", "_last_put")
+
+    def __init__(self) -> None:
+        self._events: list[tuple[bytes, int, int, _Hidden]] = []
+        """(key, what happens there, number of the write, what is hidden from it)."""
+        self._last_put: dict[bytes, int] = {}
+        self._has_deletes = False
+
+    def puts_twice(self, ops: tuple[Operation, ...], hidden: _Hidden) -> bool:
+        """Add the writes of a branch; return whether a put collides with another."""
+        events = self._events
+        for op in ops:
+            if type(op) is DeleteRange:
+                begin, end = _span(op)
+                if begin < end:
+                    number, self._has_deletes = len(events), True
+                    events += ((begin, _BEGINS, number, ()), (end, _ENDS, number, ()))
+        for op in ops:
+            if type(op) is Txn:
+                first = len(events)
+                if self.puts_twice(op.success, hidden):
+                    return True
+                if op.failure and self.puts_twice(op.failure, (*hidden, first, len(events))):
+                    return True
+        for op in ops:
+            if type(op) is Put:
+                # Puts of one key that exclude their neighbours exclude each other.
+                last = self._last_put.get(op.key)
+                if last is not None and not bisect_right(hidden, last) % 2:
+                    return True
+                self._last_put[op.key] = number = len(events)
+                events.append((op.key, _PUTS, number, hidden))
+        return False
+
+    def puts_deleted(self) -> bool:
+        """Whether a put collides with a delete: one sweep over the keys."""
+        if not (self._has_deletes and self._last_put):
+            return False
+        covering: list[int] = []
+        for _, what, number, hidden in sorted(self._events):
+            if what == _BEGINS:
+                insort(covering, number)
+            elif what == _ENDS:
+                del covering[bisect_left(covering, number)]
+            elif covering and _is_any_visible(covering, number, hidden):
+                return True
+        return False
+
+
+def _is_any_visible(numbers: list[int], before: int, hidden: _Hidden) -> bool:
+    at = 0
+    while at < len(numbers) and numbers[at] < before:
+        place = bisect_right(hidden, numbers[at])
+        if not place % 2:
+            return True
+        at = bisect_left(numbers, hidden[place], at)
+    return False
 
 
 def _span(op: DeleteRange) -> KeySpan:
     return op.key, op.range_end or op.key + b"\x00"
-
-
-def _covered(key: bytes, spans: list[KeySpan]) -> bool:
-    return any(begin <= key < end for begin, end in spans)

@@ -8,17 +8,45 @@ LEASE_CLOCK_STEP_MS_MAX = 1000
 LEASE_EXPIRIES_PER_TICK_MAX = 500
 
 TXN_OPS_MAX = 128
+TXN_PARTS_MAX = 40_000
+"""Compares and operations of a transaction at all depths: with the default limits any two levels
+fit, and the command fits a pack. `txn_parts_max` raises it with `--max-txn-ops`."""
+TXN_KEYS_MAX = 500_000
+"""Keys that the compares and reads of a transaction may visit beyond two passes over the store."""
+TXN_ANSWER_BYTES_MAX = 64 << 20
+"""Bytes that the reads of a transaction may return beyond the size of the store."""
+ANSWER_BYTES_MAX = (1 << 31) - 1
+"""The longest message that etcd sends."""
 REQUEST_BYTES_MAX = 1_572_864
+REQUEST_BYTES_MOST = 256 << 20
+"""The largest value of `--max-request-bytes`."""
 REQUEST_OVERHEAD_BYTES = 524_288
 """What a gRPC message may hold beyond the request limit before the transport refuses it."""
 
+PART_BYTES_MAX = 54
+"""Most bytes that the codec adds to one compare or operation: a range takes 61 for 7."""
+ENCODED_PER_BYTE_MAX = 10
+"""Most bytes of a command for each byte of its request; a few dozen more for a tiny one."""
+COMMAND_BYTES_MAX = 2 * REQUEST_BYTES_MOST
+"""The longest encoded command that any member admits, whatever its flags. The limits of entries
+and of frames between members follow from it, so that members may differ in their flags."""
+
 PACK_COMMANDS_MAX = 512
 PACK_BYTES_MAX = 4 << 20
+"""Most bytes of the commands of a pack, and the longest command that every release accepts. A
+longer command gets a pack of its own: a long entry."""
 PROPOSALS_WAITING_MAX = 20_000
 """Commands proposed and not yet applied; more are refused with "too many requests"."""
 
 CHANGES_WAITING_MAX = 64
 """Membership changes that may wait for the one in progress."""
+MEMBER_URLS_MAX = 256
+MEMBER_TEXT_CHARS_MAX = 65_536
+"""Name and URLs of a member together. Each change of members stores and returns all of them."""
+ALARMS_MAX = 1_024
+"""Clients raise no further alarm: each change of one stores all, and each command looks at all."""
+AUTH_ROW_BYTES_MAX = 8 << 20
+"""The stored text of one role or user: some 100,000 permissions. Each change hashes all of it."""
 
 KEY_COST_BYTES = 150
 """Resident bytes of a live key without its name: dict, order, room for a history."""
@@ -63,5 +91,11 @@ def shortest_lease_s(*, election_ms: int, heartbeat_ms: int) -> int:
     return max(LEASE_TTL_S_MIN, -(-ticks * heartbeat_ms // 1000))
 
 
+def txn_parts_max(ops_max: int) -> int:
+    """Return how many compares and operations a transaction may have at all depths."""
+    return max(TXN_PARTS_MAX, 3 * ops_max)
+
+
+assert PACK_BYTES_MAX > REQUEST_BYTES_MAX + (TXN_PARTS_MAX + 1) * PART_BYTES_MAX
 assert PACK_BYTES_MAX > REQUEST_BYTES_MAX + REQUEST_OVERHEAD_BYTES
 assert LEASE_TTL_S_MIN * 1000 > LEASE_CLOCK_STEP_MS_MAX

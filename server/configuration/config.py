@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
+from core.model import limits
 from net.observe import duration
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 
 QUOTA_DEFAULT_BYTES: Final = 2 << 30
 REQUEST_BYTES_LEAST: Final = 1
-REQUEST_BYTES_MOST: Final = 256 << 20
+REQUEST_BYTES_MOST: Final = limits.REQUEST_BYTES_MOST
 TXN_OPS_MOST: Final = 1 << 20
 DAY_MS: Final = 24 * 3_600_000
 _INT64_MOST: Final = (1 << 63) - 1

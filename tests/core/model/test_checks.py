@@ -1,5 +1,7 @@
 """Requests that are refused for their fields alone, in etcd's order of checks."""
 
+from random import Random
+
 import pytest
 
 from core.model import checks
@@ -89,3 +91,68 @@ def test_ranges_have_known_orders() -> None:
     ):
         assert checks.check_range(bad) == INVALID_SORT_OPTION
     assert checks.check_range(Range(b"", sort_order=9)) == EMPTY_KEY
+
+
+def collisions(ops: tuple[Operation, ...]) -> tuple[set[bytes], list[DeleteRange]] | None:
+    """etcd's rule, word for word and in quadratic time: what a branch puts and deletes, or None."""
+    puts: set[bytes] = set()
+    deletes = [op for op in ops if type(op) is DeleteRange]
+    for op in sorted(ops, key=lambda op: type(op) is Put):
+        keys, more = {op.key} if type(op) is Put else set(), []
+        if type(op) is Txn:
+            one, other = collisions(op.success), collisions(op.failure)
+            if one is None or other is None:
+                return None
+            keys, more = one[0] | other[0], one[1] + other[1]
+        for key in keys:
+            if key in puts or any(a <= key < (b or a + b"\0") for a, b, _ in deletes):
+                return None
+        puts |= keys
+        deletes += more
+    return puts, deletes
+
+
+def test_duplicates_are_those_of_etcds_rule() -> None:
+    chance = Random(1)
+
+    def branch(depth: int) -> tuple[Operation, ...]:
+        def one() -> Operation:
+            key, end = (bytes((chance.randrange(9),)) for _ in range(2))
+            if depth and chance.random() < 0.6:
+                return Txn((), branch(depth - 1), branch(depth - 1))
+            return chance.choice((Put(key), Put(key), DeleteRange(key), DeleteRange(key, end)))
+
+        return tuple(one() for _ in range(chance.randrange(3)))
+
+    branches = [branch(4) for _ in range(3_000)]
+    found = [checks.check_duplicates(ops) is None for ops in branches]
+    assert found == [collisions(ops) is not None for ops in branches]
+    assert 300 < found.count(False) < 2_700
+
+
+def test_a_key_is_compared_with_few_others() -> None:
+    class Counted(bytes):
+        compares = 0
+
+        def __lt__(self, other: bytes) -> bool:
+            Counted.compares += 1
+            return bytes.__lt__(self, other)
+
+        def __ge__(self, other: bytes) -> bool:
+            return not self < other
+
+    def group(first: int) -> Txn:
+        keys = [Counted(b"%05d" % number) for number in range(first, first + 40)]
+        return txn(*map(Put, keys[::2]), *map(DeleteRange, keys[1::2]))
+
+    deep = txn(*map(group, range(0, 2_000, 40)))
+    for _ in range(40):
+        deep = txn(deep, other=(A,))
+    assert checks.check_duplicates((deep,)) is None
+    assert Counted.compares < 20 * 2_000
+
+
+def test_compares_of_ranges_are_counted_at_all_depths() -> None:
+    three = Txn((Compare(0, 0, b"a", b"z", 0),) * 3, (), ())
+    assert checks.check_txn(txn(*[three] * 3, other=(three,) * 2), 8) is None
+    assert checks.check_txn(txn(*[three] * 3, other=(three,) * 3), 8) == TOO_MANY_OPS
