@@ -5,7 +5,9 @@ difference: a permission that a role has already is replaced wherever it stands.
 one if another with the same key comes first, and the role then keeps what it should have lost.
 """
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 from core.auth.commands import (
@@ -24,7 +26,7 @@ from core.auth.commands import (
     UserRevokeRole,
 )
 from core.auth.rights import Permission, is_valid_range
-from core.auth.users import ROOT, Auth, Role, Row, User, role_row, settings_row, user_row
+from core.auth.users import ROOT, Auth, Role, RoleText, Row, User, settings_row, user_row
 from core.model.errors import (
     INVALID_AUTH_MANAGEMENT,
     PERMISSION_NOT_GIVEN,
@@ -40,6 +42,8 @@ from core.model.errors import (
     USER_NOT_FOUND,
     Failure,
 )
+
+_key = attrgetter("key")
 
 
 class Changed(NamedTuple):
@@ -92,18 +96,13 @@ def _change(auth: Auth, command: AuthChange) -> Changed | Failure:
                 return ROLE_EMPTY
             if name in auth.roles:
                 return ROLE_EXISTS
-            return _put_role(auth, Role(name))
+            return _put_role(auth, RoleText.of(Role(name)))
         case RoleDelete(name):
             return _delete_role(auth, name)
         case RoleGrantPermission():
             return _grant(auth, command)
-        case RoleRevokePermission(name, key, range_end):
-            if (role := auth.roles.get(name)) is None:
-                return ROLE_NOT_FOUND
-            left = tuple(each for each in role.permissions if each[1:] != (key, range_end))
-            if len(left) == len(role.permissions):
-                return PERMISSION_NOT_GRANTED
-            return _put_role(auth, role._replace(permissions=left))
+        case RoleRevokePermission():
+            return _revoke(auth, command)
 
 
 def _enable(auth: Auth) -> Changed | Failure:
@@ -154,14 +153,16 @@ def _change_user(
 def _delete_role(auth: Auth, name: str) -> Changed | Failure:
     if auth.enabled and name == ROOT:
         return INVALID_AUTH_MANAGEMENT
-    role = auth.roles.pop(name, None)
+    role = auth.roles.get(name)
     if role is None:
         return ROLE_NOT_FOUND
+    row = auth.text_of(role).row
+    auth.drop_role(name)
     auth.changed()
     had = [user for user in auth.users.values() if name in user.roles]
     left = [_without(user, name) for user in had]
     auth.users.update((user.name, user) for user in left)
-    return Changed(tuple(map(user_row, left)), (role_row(role), *map(user_row, had)))
+    return Changed(tuple(map(user_row, left)), (row, *map(user_row, had)))
 
 
 def _grant(auth: Auth, command: RoleGrantPermission) -> Changed | Failure:
@@ -174,15 +175,37 @@ def _grant(auth: Auth, command: RoleGrantPermission) -> Changed | Failure:
     role = auth.roles.get(name)
     if role is None:
         return ROLE_NOT_FOUND
-    known = list(role.permissions)
-    for at, each in enumerate(known):
-        if each[1:] == permission[1:]:
-            known[at] = permission
-            break
-    else:
-        known.append(permission)
-        known.sort(key=lambda each: each.key)
-    return _put_role(auth, role._replace(permissions=tuple(known)))
+    text, known = auth.text_of(role), role.permissions
+    if places := _places(text, key, range_end):
+        return _put_role(auth, text.spliced(places[0], places[0] + 1, (permission,)))
+    if not text.is_sorted:
+        whole = tuple(sorted((*known, permission), key=_key))
+        return _put_role(auth, RoleText.of(Role(name, whole)))
+    at = bisect_right(known, key, key=_key)
+    return _put_role(auth, text.spliced(at, at, (permission,)))
+
+
+def _revoke(auth: Auth, command: RoleRevokePermission) -> Changed | Failure:
+    name, key, range_end = command
+    role = auth.roles.get(name)
+    if role is None:
+        return ROLE_NOT_FOUND
+    text = auth.text_of(role)
+    places = _places(text, key, range_end)
+    if not places:
+        return PERMISSION_NOT_GRANTED
+    for at in reversed(places):
+        text = text.spliced(at, at + 1, ())
+    return _put_role(auth, text)
+
+
+def _places(text: RoleText, key: bytes, range_end: bytes) -> list[int]:
+    """Return where a role has permissions for exactly these keys."""
+    known = text.role.permissions
+    places = range(len(known))
+    if text.is_sorted:
+        places = range(bisect_left(known, key, key=_key), bisect_right(known, key, key=_key))
+    return [at for at in places if known[at][1:] == (key, range_end)]
 
 
 def _without(user: User, role: str) -> User:
@@ -196,8 +219,9 @@ def _put_user(auth: Auth, user: User) -> Changed:
     return Changed((user_row(user),), () if before is None else (user_row(before),))
 
 
-def _put_role(auth: Auth, role: Role) -> Changed:
-    before = auth.roles.get(role.name)
-    auth.roles[role.name] = role
+def _put_role(auth: Auth, text: RoleText) -> Changed:
+    before = auth.roles.get(text.role.name)
+    old = () if before is None else (auth.text_of(before).row,)
+    auth.put_role(text)
     auth.changed()
-    return Changed((role_row(role),), () if before is None else (role_row(before),))
+    return Changed((text.row,), old)

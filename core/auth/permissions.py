@@ -7,6 +7,7 @@ server/etcdserver/apply/auth.go and v3_server.go (behaviour, not code).
 """
 
 from collections.abc import Iterable
+from itertools import islice
 from typing import NamedTuple
 
 from core.auth.commands import (
@@ -27,7 +28,7 @@ from core.auth.commands import (
     UserList,
     UserRevokeRole,
 )
-from core.auth.users import Auth
+from core.auth.users import ROOT, Auth
 from core.model.errors import (
     AUTH_OLD_REVISION,
     INVALID_ARGUMENT,
@@ -59,7 +60,8 @@ from core.model.operations import (
     RangeStream,
     Txn,
 )
-from core.mvcc.state import Lease, State
+from core.model.tuples import new
+from core.mvcc.state import Lease, LeaseChecks, State
 
 
 class Identity(NamedTuple):
@@ -86,12 +88,18 @@ _OF_ROOT = frozenset(
 _OF_USERS = frozenset((LeaseGrant, AlarmList))
 _BY_MEMBERS = frozenset((Compact, AlarmSet, LeaseGrant))
 """Commands that members propose themselves, or that etcd checks only when they arrive."""
+_AUTHENTICATED = (AuthenticatedCommand, AuthenticatedQuery)
+_OPERATIONS = (Put, Txn, Range, DeleteRange)
+REMEMBERED_KEYS_MIN = 4
+"""The checks of a lease with fewer keys are not remembered."""
 
 
 def refusal(state: State, request: Command | Query) -> Failure | None:
     """Return why a request is refused while auth is enabled; None if it is permitted."""
-    if isinstance(request, AuthenticatedCommand | AuthenticatedQuery):
+    if isinstance(request, _AUTHENTICATED):
         name, auth_revision, inner = request
+        if isinstance(inner, _OPERATIONS):
+            return _operation_refusal(state, new(Identity, (name, auth_revision)), inner)
         if type(inner) in (Compact, AlarmSet):
             return root_refusal(state.auth, name)
         return _refusal(state, Identity(name, auth_revision), inner)
@@ -106,6 +114,14 @@ def root_refusal(auth: Auth, name: str) -> Failure | None:
     if user is None:
         return USER_NOT_FOUND
     return None if user.is_root else PERMISSION_REFUSED
+
+
+def keyless_refusal(auth: Auth, who: Identity) -> Failure | None:
+    """Return why a user is refused whichever key it names; None if there is one that it may use."""
+    user = auth.users.get(who.name)
+    if user is not None and (user.is_root or any(auth.rights(user))):
+        return None
+    return _key_refusal(auth, who, b"\0")
 
 
 def watch_refusal(
@@ -158,29 +174,35 @@ def _refusal(state: State, who: Identity, request: Command | Query) -> Failure |
 
 def _operation_refusal(state: State, who: Identity, op: Operation) -> Failure | None:
     auth = state.auth
-    match op:
-        case Range(key, range_end):
-            return _key_refusal(auth, who, key, range_end)
-        case Put(key, _, lease_id, prev_kv):
-            return (
-                _key_refusal(auth, who, key, writes=True)
-                # A user that may not write all keys of a lease cannot revoke it. So it may not
-                # attach a key either.
-                or _lease_refusal(auth, who, _leases(state, lease_id), writes=True)
-                or (_key_refusal(auth, who, key) if prev_kv else None)
+    # A class pattern costs several times as much (hot path).
+    if isinstance(op, Put):
+        key = op.key
+        return (
+            _key_refusal(auth, who, key, writes=True)
+            # A user that may not write all keys of a lease cannot revoke it. So it may not attach
+            # a key either.
+            or (
+                _lease_refusal(auth, who, _leases(state, op.lease), writes=True)
+                if op.lease
+                else None
             )
-        case DeleteRange(key, range_end, prev_kv):
-            return _key_refusal(auth, who, key, range_end, writes=True) or (
-                _key_refusal(auth, who, key, range_end) if prev_kv else None
-            )
-        case Txn(compares, success, failure):
-            for compare in compares:
-                if refused := _key_refusal(auth, who, compare.key, compare.range_end):
-                    return refused
-            for each in (*success, *failure):
-                if refused := _operation_refusal(state, who, each):
-                    return refused
-            return None
+            or (_key_refusal(auth, who, key) if op.prev_kv else None)
+        )
+    if isinstance(op, Range):
+        return _key_refusal(auth, who, op.key, op.range_end)
+    if isinstance(op, DeleteRange):
+        return _key_refusal(auth, who, op.key, op.range_end, writes=True) or (
+            _key_refusal(auth, who, op.key, op.range_end) if op.prev_kv else None
+        )
+    if who.auth_revision >= auth.revision and root_refusal(auth, who.name) is None:
+        return None
+    for compare in op.compares:
+        if refused := _key_refusal(auth, who, compare.key, compare.range_end):
+            return refused
+    for each in op.success + op.failure:
+        if refused := _operation_refusal(state, who, each):
+            return refused
+    return None
 
 
 def _leases(state: State, lease_id: int) -> Iterable[Lease]:
@@ -195,10 +217,33 @@ def _lease_refusal(
     if root_refusal(auth, who.name) is None:
         return None
     for lease in leases:
-        for key in lease.keys:
+        # All keys give the same reason, so any one that is refused will do.
+        for key in _doubtful_keys(auth, who, lease, writes=writes):
             if refused := _key_refusal(auth, who, key, writes=writes):
                 return refused
     return None
+
+
+def _doubtful_keys(auth: Auth, who: Identity, lease: Lease, *, writes: bool) -> Iterable[bytes]:
+    """Return keys of a lease that are all permitted only if all of its keys are.
+
+    Each key is looked at once for a user and an auth revision, not once for each put.
+    """
+    if len(lease.keys) < REMEMBERED_KEYS_MIN or who.auth_revision < auth.revision:
+        return lease.keys
+    checks, asker = lease.checks, (who.name, writes)
+    if checks is None or checks.auth_revision != auth.revision:
+        checks = lease.checks = LeaseChecks(auth.revision)
+    if (failed := checks.failed.get(asker)) is not None and failed in lease.keys:
+        return (failed,)
+    passed = checks.passed.get(asker)
+    fresh = None if passed is None else lease.attached_count - passed
+    for key in islice(reversed(lease.keys), fresh):
+        if _key_refusal(auth, who, key, writes=writes):
+            checks.failed[asker] = key
+            return (key,)
+    checks.passed[asker] = lease.attached_count
+    return ()
 
 
 def _key_refusal(
@@ -211,8 +256,8 @@ def _key_refusal(
     user = auth.users.get(who.name)
     if user is None:
         return PERMISSION_REFUSED
-    if user.is_root:
+    if ROOT in user.roles:
         return None
     rights = auth.rights(user)
-    may = rights.may_write if writes else rights.may_read
-    return None if may(key, range_end) else PERMISSION_REFUSED
+    spans = rights.writable if writes else rights.readable
+    return None if spans.cover(key, range_end) else PERMISSION_REFUSED

@@ -42,6 +42,9 @@ class Spans:
                 self._begins.append(begin)
                 self._ends.append(end or None)
 
+    def __bool__(self) -> bool:
+        return bool(self._begins)
+
     def cover(self, key: bytes, range_end: bytes) -> bool:
         """Whether a key, or every key of [key, range_end), is in one span.
 

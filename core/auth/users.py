@@ -8,6 +8,7 @@ rows, and its hash gets nothing added: INV-AUTH-ABSENT.
 
 from collections.abc import Iterable, Sequence
 from hashlib import sha1
+from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from attrs import define, field
@@ -50,6 +51,36 @@ class Role(NamedTuple):
     permissions: tuple[Permission, ...] = ()
 
 
+class RoleText(NamedTuple):
+    """A role with the body of its row, so that a change need not write all lines anew."""
+
+    role: Role
+    lines: tuple[bytes, ...]
+    """One for each permission."""
+    body: bytes
+    is_sorted: bool
+    """Whether the permissions do ascend by key: those of a snapshot are taken as they are."""
+
+    @classmethod
+    def of(cls, role: Role) -> "RoleText":
+        """Write all lines."""
+        lines = tuple(map(_line, role.permissions))
+        is_sorted = all(one.key <= other.key for one, other in pairwise(role.permissions))
+        return cls(role, lines, b"\n".join(lines), is_sorted)
+
+    @property
+    def row(self) -> Row:
+        """The role's row."""
+        return _ROLE, self.role.name, self.body
+
+    def spliced(self, begin: int, end: int, new: tuple[Permission, ...]) -> "RoleText":
+        """Return the role with `new` in place of the permissions at [begin, end), in order."""
+        name, known = self.role
+        lines = self.lines[:begin] + tuple(map(_line, new)) + self.lines[end:]
+        role = Role(name, known[:begin] + new + known[end:])
+        return RoleText(role, lines, b"\n".join(lines), self.is_sorted)
+
+
 @define
 class Auth:
     """Who may do what. `revision` increases with every change of users and roles."""
@@ -60,6 +91,10 @@ class Auth:
     roles: dict[str, Role] = field(factory=dict[str, Role])
     _rights: dict[str, Rights] = field(factory=dict[str, Rights], eq=False, repr=False)
     """Merged permissions of users that asked for something since the last change."""
+    _texts: dict[str, RoleText] = field(
+        factory=dict[str, RoleText], init=False, eq=False, repr=False
+    )
+    """Of the roles that were changed since the start."""
 
     @property
     def is_used(self) -> bool:
@@ -74,6 +109,23 @@ class Auth:
             granted = [each for role in roles if role is not None for each in role.permissions]
             found = self._rights[user.name] = rights_of(granted)
         return found
+
+    def text_of(self, role: Role) -> RoleText:
+        """Return a role with its row."""
+        found = self._texts.get(role.name)
+        if found is None or found.role is not role:
+            found = self._texts[role.name] = RoleText.of(role)
+        return found
+
+    def put_role(self, text: RoleText) -> None:
+        """Add a role, or replace it."""
+        self.roles[text.role.name] = text.role
+        self._texts[text.role.name] = text
+
+    def drop_role(self, name: str) -> None:
+        """Delete a role."""
+        del self.roles[name]
+        self._texts.pop(name, None)
 
     def changed(self) -> None:
         """Begin the next auth revision."""
@@ -98,11 +150,7 @@ def user_row(user: User) -> Row:
 
 def role_row(role: Role) -> Row:
     """Return a role's row."""
-    lines = [
-        b" ".join((_word(each.kind), escaped(each.key), escaped(each.range_end))).rstrip(b" ")
-        for each in role.permissions
-    ]
-    return _ROLE, role.name, b"\n".join(lines)
+    return RoleText.of(role).row
 
 
 def rows(auth: Auth) -> Sequence[Row]:
@@ -163,9 +211,13 @@ def _permission(words: list[bytes]) -> Permission:
     if len(words) == 2:
         words = [*words, b""]
     word, key, range_end = words
-    known = {_word(kind): kind.value for kind in PermissionKind}
-    kind = known[word] if word in known else int(word)
+    kind = _KINDS[word] if word in _KINDS else int(word)
     return Permission(kind, unescaped(key), unescaped(range_end))
+
+
+def _line(permission: Permission) -> bytes:
+    kind, key, range_end = permission
+    return b" ".join((_word(kind), escaped(key), escaped(range_end))).rstrip(b" ")
 
 
 def _word(kind: int) -> bytes:
@@ -178,7 +230,14 @@ def _word(kind: int) -> bytes:
 
 def escaped(data: bytes) -> bytes:
     """Return bytes as one word: all but printable ASCII as %XX."""
-    return b"".join(_BYTES[byte] for byte in data)
+    if not data.translate(None, _PLAIN):
+        return data
+    return data.decode("latin-1").translate(_ESCAPES).encode()
+
+
+def escaped_size(data: bytes) -> int:
+    """Return the length of what `escaped` returns."""
+    return len(data) + 2 * len(data.translate(None, _PLAIN))
 
 
 def unescaped(text: bytes) -> bytes:
@@ -187,7 +246,6 @@ def unescaped(text: bytes) -> bytes:
     return first + b"".join(bytes.fromhex(part[:2].decode()) + part[2:] for part in others)
 
 
-_BYTES = [
-    bytes((byte,)) if 0x20 < byte < 0x7F and byte != 0x25 else b"%%%02X" % byte
-    for byte in range(256)
-]
+_PLAIN = bytes(byte for byte in range(0x21, 0x7F) if byte != 0x25)
+_ESCAPES = tuple(chr(byte) if byte in _PLAIN else f"%{byte:02X}" for byte in range(256))
+_KINDS = {_word(kind): kind.value for kind in PermissionKind}

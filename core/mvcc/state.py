@@ -28,6 +28,17 @@ NOT_COMPACTED = -1
 
 
 @define
+class LeaseChecks:
+    """What users were found to be permitted with the keys of a lease, at one auth revision."""
+
+    auth_revision: int
+    passed: dict[tuple[str, bool], int] = field(factory=dict[tuple[str, bool], int])
+    """By user and whether it writes: the lease's `attached_count` when all keys were permitted."""
+    failed: dict[tuple[str, bool], bytes] = field(factory=dict[tuple[str, bool], bytes])
+    """By the same: a key that was not."""
+
+
+@define
 class Lease:
     """A granted lease: TTL in seconds, the index of its grant, the keys attached to it."""
 
@@ -35,6 +46,10 @@ class Lease:
     ttl_s: int
     generation: int
     keys: dict[bytes, None] = field(factory=dict[bytes, None])
+    """In the order in which they were attached."""
+    attached_count: int = field(default=0, init=False, eq=False, repr=False)
+    """Keys attached since the state was loaded. Differs between members, as does `checks`."""
+    checks: LeaseChecks | None = field(default=None, init=False, eq=False, repr=False)
 
 
 @define

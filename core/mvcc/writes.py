@@ -215,7 +215,9 @@ def _move_lease(state: State, key: bytes, old: int, new: int) -> None:
     if old and (lease := leases.get(old)) is not None:
         lease.keys.pop(key, None)
     if new:
-        leases[new].keys[key] = None
+        lease = leases[new]
+        lease.keys[key] = None
+        lease.attached_count += 1
 
 
 _NEW_KEY_COST = VERSION_COST_BYTES + KEY_COST_BYTES
