@@ -15,7 +15,15 @@ from operator import itemgetter
 
 from core.apply.agreement import MARK_EVERY, Agreement, Mark
 from core.apply.auth import AuthChanged, TokenIssued
-from core.apply.machine import Applied, LeaseGone, LeaseGranted, apply, grows, plain
+from core.apply.machine import (
+    Applied,
+    LeaseGone,
+    LeaseGranted,
+    apply,
+    grows,
+    plain,
+    refusal_of_user,
+)
 from core.apply.packs import COMMANDS_MIN, apply_usual
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.permissions import refusal, watch_refusal
@@ -38,13 +46,19 @@ from core.events.watch_types import WatchStream
 from core.lease.lessor import Lessor
 from core.model import errors
 from core.model.answers import Answer, CompactAnswer, LeaseKeepAliveAnswer, LeaseRevokeAnswer
-from core.model.codec import Proposed, encode
+from core.model.codec import LONG_ENTRY_KIND, Proposed, encode
 from core.model.errors import Failure
-from core.model.limits import GROWTH_PER_BYTE_MAX, PROPOSALS_WAITING_MAX
+from core.model.limits import (
+    COMMAND_BYTES_MAX,
+    GROWTH_PER_BYTE_MAX,
+    PACK_BYTES_MAX,
+    PROPOSALS_WAITING_MAX,
+)
 from core.model.members import Change
 from core.model.operations import (
     AlarmKind,
     AlarmSet,
+    AuthenticatedCommand,
     AuthenticatedQuery,
     Command,
     Compact,
@@ -58,6 +72,7 @@ from core.model.operations import (
     Query,
     Range,
     RangeStream,
+    Recheck,
     Txn,
 )
 from core.model.records import Version
@@ -68,6 +83,8 @@ from core.mvcc.listing import is_long
 from core.mvcc.quota import cost_of
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
+from core.mvcc.weight import is_light
+from core.requests.admission import Admission, change_refusal, needs_no_look
 from core.requests.leader_requests import ForwardedRequests
 from core.requests.local_queries import answer_query, is_local
 from core.requests.long_reads import LongReads
@@ -108,6 +125,7 @@ class Node:
         self._effects: list[Effect] = []
         self._sequence = 0
         self._waiting: dict[int, object] = {}
+        self._admission = Admission(config.request_bytes_max, self._waiting)
         self._expiries: dict[int, LeaseExpire] = {}
         first = config.origin >> 3  # Far below 2^62, the wire's limit for numbers.
         self._pending_reads = PendingReads(first)
@@ -219,6 +237,13 @@ class Node:
         return state.auth.is_used or self.membership.all_read(state, NEWEST_AUTH_KIND)
 
     @property
+    def may_propose_long(self) -> bool:
+        """Whether a command above `PACK_BYTES_MAX` may enter the log: all members accept it."""
+        state = self.state
+        is_known = bool(state.members) or self.config.are_members_fixed
+        return is_known and self.membership.all_read(state, LONG_ENTRY_KIND)
+
+    @property
     def proposals_waiting(self) -> int:
         """Number of proposals without a known outcome."""
         return len(self._waiting) + len(self._expiries)
@@ -244,8 +269,33 @@ class Node:
         failure = self._admit(command, size_bytes)
         if failure is not None:
             self._effects.append(Reply(token, failure))
-            return
-        self._waiting[self.propose(command)] = token
+        elif self.state.auth.enabled and refusal(self.state, command):
+            # This member may lag behind a grant: the refusal counts as of a linearizable read.
+            self._pending_reads.gather(QueryReceived(token, Recheck(command)))
+        else:
+            self._offer(token, command)
+
+    def _offer(self, token: object, command: Command) -> None:
+        """Propose a client's command, unless it would become too much."""
+        sequence = self._sequence + 1
+        failure = None
+        if type(command) is not Put and not (type(command) is Txn and is_light(command)):
+            failure = self._admission.admit(self.state, command, self.counts, sequence)
+        if failure is None:
+            payload = encode((self.config.origin, sequence), command)
+            if len(payload) <= PACK_BYTES_MAX or (
+                len(payload) <= COMMAND_BYTES_MAX and self.may_propose_long
+            ):
+                self._waiting[self.propose(command, None, payload)] = token
+                return
+        self._effects.append(Reply(token, failure or errors.REQUEST_TOO_LARGE))
+
+    def _judge_again(self, token: object, command: Command) -> None:
+        """Refuse a command whose user lacked a right, or propose it if the user has that now."""
+        if refused := refusal_of_user(self.state, command):
+            self._effects.append(Reply(token, refused))
+        else:
+            self._offer(token, command)
 
     def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
         """Whether these commands are far from every limit, and may come as `CommandsReceived`."""
@@ -255,6 +305,7 @@ class Node:
             len(self._waiting) + len(commands) <= PROPOSALS_WAITING_MAX
             and room > GROWTH_PER_BYTE_MAX * largest + GROWTH_PER_BYTE_MAX
             and largest <= self.config.request_bytes_max
+            and needs_no_look(self.state, commands, largest)
         )
 
     def on_commands(self, given: inputs.CommandsReceived) -> None:
@@ -297,10 +348,11 @@ class Node:
             self._alarm_proposed = True
             self.propose(AlarmSet(*alarm, raised=True))
 
-    def propose(self, command: Command, change: Change | None = None) -> int:
+    def propose(self, command: Command, change: Change | None = None, payload: bytes = b"") -> int:
+        """Propose a command with the next sequence number. `payload`: its bytes, if known."""
         self._sequence += 1
         sequence = self._sequence
-        payload = encode((self.config.origin, sequence), command)
+        payload = payload or encode((self.config.origin, sequence), command)
         if change is None:
             self._effects.append(new(Propose, (sequence, payload, command)))
         else:
@@ -392,17 +444,31 @@ class Node:
     def _apply(self, proposed: Proposed, index: int, term: int) -> Sequence[Version]:
         """Apply one command and answer it; return its changes."""
         command = proposed.command
-        applied = apply(self.state, command, index, term, self.counts)
-        self._effects.append(applied)
-        if applied.facts:
-            self.note_facts(applied)
-        if type(command) is not Txn and type(command) is not Put:
+        write = command.command if type(command) is AuthenticatedCommand else command
+        if type(write) is not Txn and type(write) is not Put:
+            applied = apply(self.state, command, index, term, self.counts, False)
+            self._effects.append(applied)
+            if applied.facts:
+                self.note_facts(applied)
             self._resolve(proposed, applied.answer)
-        elif proposed.id.origin == self.config.origin:
-            # Only a client can wait for these (hot path).
-            token = self._waiting.pop(proposed.id.sequence, None)
-            if token is not None:
-                self._effects.append(new(Reply, (token, applied.answer)))
+            return applied.changes
+        # Only a client can wait for these (hot path). Without one, no range is read.
+        name = proposed.id
+        token = (
+            self._waiting.pop(name.sequence, None) if name.origin == self.config.origin else None
+        )
+        reads = token is not None and (
+            type(write) is not Txn
+            or is_light(write)
+            or self._admission.may_read(self.state, write, self.counts)
+        )
+        applied = apply(self.state, command, index, term, self.counts, reads)
+        self._effects.append(applied)
+        if token is not None:
+            answer = applied.answer
+            if not reads and type(answer) is not Failure:
+                answer = errors.TXN_READS_LEFT_OUT
+            self._effects.append(new(Reply, (token, answer)))
         return applied.changes
 
     def _answer_puts(self, puts: Sequence[Proposed], results: list[Applied]) -> list[Version]:
@@ -497,6 +563,9 @@ class Node:
         token, query = asked
         state = self.state
         answer: Answer | None
+        if isinstance(query, Recheck):
+            self._judge_again(token, query.command)
+            return
         if state.auth.enabled and (refused := refusal(state, query)):
             self._effects.append(Reply(token, refused))
             return
@@ -506,6 +575,8 @@ class Node:
             case Range() if is_long(state, query, self.counts):
                 self._long_reads.open_listing(state, token, query)
                 return
+            case Txn() if heavy := self._admission.txn_refusal(state, query, self.counts):
+                answer = heavy
             case LeaseKeepAlive():
                 self._keep_alive(asked, query.id)
                 return
@@ -590,7 +661,9 @@ class Node:
         self._effects += self._forwarded_requests.told(*given, self.state.applied_index)
 
     def on_change(self, given: inputs.ChangeReceived) -> None:
-        if self.leading_term:
+        if failure := change_refusal(given.command):
+            self._effects.append(Reply(given.token, failure))
+        elif self.leading_term:
             self._effects += self.membership.ask(*given, self._standing())
         else:
             self._effects.append(self._forwarded_requests.ask(given, self.leader))

@@ -110,8 +110,13 @@ class Applied(NamedTuple):
     facts: tuple[Fact, ...] = ()
 
 
-def apply(state: State, command: Command, index: int, term: int, counts: PageCounts) -> Applied:
-    """Apply one command of the pack at (index, term) to the state."""
+def apply(
+    state: State, command: Command, index: int, term: int, counts: PageCounts, reads: bool = True
+) -> Applied:
+    """Apply one command of the pack at (index, term) to the state.
+
+    Without `reads` the ranges of a transaction return nothing; the state is the same.
+    """
     if state.alarms and (refused := _refused_by_alarm(state, command)):
         return Applied(refused)
     if state.auth.enabled:
@@ -120,7 +125,7 @@ def apply(state: State, command: Command, index: int, term: int, counts: PageCou
         command = plain(command)
     # A class pattern costs several times as much (hot path).
     if isinstance(command, Txn):
-        return _txn(state, command, counts)
+        return _txn(state, command, counts, reads)
     if isinstance(command, Put):
         return apply_put(state, command)
     match command:
@@ -151,13 +156,19 @@ def apply(state: State, command: Command, index: int, term: int, counts: PageCou
         ):
             return _reconfigure(state, command, index)
         case AuthenticatedCommand():
-            return apply(state, command.command, index, term, counts)
+            return apply(state, command.command, index, term, counts, reads)
         case Authenticate():
             return Applied(*log_in(state, command, index))
         case ManagementChange():
             return Applied(*manage(state, command.edits))
         case _:
             return Applied(*reform(state, command))
+
+
+def refusal_of_user(state: State, command: Command) -> Failure | None:
+    """Return what `apply` would answer now to a user that may not give this command; else None."""
+    refused = denial(state, command) if state.auth.enabled else None
+    return refused and (_refused_by_alarm(state, command) or refused)
 
 
 def puts_anything(ops: tuple[Operation, ...]) -> bool:
@@ -227,7 +238,7 @@ def apply_delete_range(state: State, command: DeleteRange) -> Applied:
     return Applied(DeleteAnswer(state.revision, deleted, gone), changes)
 
 
-def _txn(state: State, command: Txn, counts: PageCounts) -> Applied:
+def _txn(state: State, command: Txn, counts: PageCounts, reads: bool) -> Applied:
     compares, success, failure = command
     if len(compares) == 1:
         held = holds(state, compares[0])
@@ -241,7 +252,7 @@ def _txn(state: State, command: Txn, counts: PageCounts) -> Applied:
                 answer = new(PutAnswer, (main, previous if prev_kv else None))
                 return new(Applied, (new(TxnAnswer, (main, held, (answer,))), (version,), ()))
     writer = Writer(state)
-    ran = run(state, command, writer, counts)
+    ran = run(state, command, writer, counts, reads)
     return Applied(ran, writer.commit())
 
 

@@ -5,6 +5,11 @@ path is checked, so that an error applies nothing; after that execution cannot f
 server/etcdserver/txn/txn.go (behaviour, not code).
 """
 
+from collections.abc import Callable, Mapping
+from itertools import repeat
+from operator import attrgetter, eq, gt, lt, ne
+from typing import Any
+
 from core.model.answers import DeleteAnswer, OperationAnswer, PutAnswer, RangeAnswer, TxnAnswer
 from core.model.errors import COMPACTED, FUTURE_REVISION, KEY_NOT_FOUND, LEASE_NOT_FOUND, Failure
 from core.model.keys import span_end
@@ -24,17 +29,35 @@ from core.mvcc.writes import Writer
 
 _MOD = int(CompareTarget.MOD)
 _EQUAL = int(CompareResult.EQUAL)
+_FIELDS: Mapping[int, Callable[[Version], int | bytes]] = {
+    CompareTarget.VERSION: attrgetter("version"),
+    CompareTarget.CREATE: attrgetter("create"),
+    CompareTarget.MOD: attrgetter("mod"),
+    CompareTarget.LEASE: attrgetter("lease"),
+}
+_RELATIONS: Mapping[int, Callable[[Any, Any], bool]] = {
+    CompareResult.EQUAL: eq,
+    CompareResult.NOT_EQUAL: ne,
+    CompareResult.LESS: lt,
+    CompareResult.GREATER: gt,
+}
+_NOT_READ = RangeAnswer(0, (), 0, False, False)
 
 Path = tuple[bool, tuple["Path", ...]]
 """Whether the compares succeeded, and the paths of the nested transactions of the taken branch."""
 
 
-def run(state: State, txn: Txn, writer: Writer, counts: PageCounts) -> TxnAnswer | Failure:
-    """Execute a transaction through `writer`; the caller commits the writer."""
+def run(
+    state: State, txn: Txn, writer: Writer, counts: PageCounts, reads: bool = True
+) -> TxnAnswer | Failure:
+    """Execute a transaction through `writer`; the caller commits the writer.
+
+    Without `reads` its ranges are checked, so that it has the same effect, but return nothing.
+    """
     path = _decide(state, txn)
     if failure := _check(state, txn, path):
         return failure
-    answers = _execute(state, txn, path, writer, counts)
+    answers = _execute(state, txn, path, writer, counts, reads)
     return TxnAnswer(writer.revision, path[0], answers)
 
 
@@ -102,51 +125,46 @@ def holds(state: State, compare: Compare) -> bool:
             return (version.mod if version is not None else 0) == operand
         if version is None:
             return target != CompareTarget.VALUE and _relates(compare, 0)
-        return _relates(compare, _field(version, target))
+        return _relates(compare, _field(compare)(version))
     low, high = index.positions(key, span_end(key, range_end))
     if low == high:
         return target != CompareTarget.VALUE and _relates(compare, 0)
-    live = index.live
-    return all(
-        _relates(compare, _field(live[each], target)) for each in index.keys_between(low, high)
-    )
+    versions = map(index.live.__getitem__, index.keys_between(low, high))
+    fields = map(_field(compare), versions)
+    first = next(fields)
+    if not _relates(compare, first):
+        return False
+    if result not in _RELATIONS or not _is_alike(first, operand):
+        return True  # The outcome does not depend on the key.
+    return all(map(_RELATIONS[result], fields, repeat(operand)))
 
 
-def _field(version: Version, target: int) -> int | bytes:
-    match target:
-        case CompareTarget.VERSION:
-            return version.version
-        case CompareTarget.CREATE:
-            return version.create
-        case CompareTarget.MOD:
-            return version.mod
-        case CompareTarget.VALUE:
-            return version.value
-        case CompareTarget.LEASE:
-            return version.lease
-        case _:
-            # An unknown target has no field: its compare is between 0 and 0.
-            return 0
+def _field(compare: Compare) -> Callable[[Version], int | bytes]:
+    """Return the function that takes from a version what a compare needs of it."""
+    if compare.target != CompareTarget.VALUE:
+        # An unknown target has no field: its compare is between 0 and 0.
+        return _FIELDS.get(compare.target) or (lambda _: 0)
+    # One byte beyond the operand decides; a copy of the whole value may cost far more.
+    wanted = len(compare.operand) + 1 if isinstance(compare.operand, bytes) else 0
+
+    def beginning(version: Version) -> bytes:
+        begin = len(version.framed) - version.value_size
+        return version.framed[begin : begin + wanted]
+
+    return beginning
 
 
 def _relates(compare: Compare, found: int | bytes) -> bool:
-    operand = compare.operand
-    equal = found == operand
-    if isinstance(found, bytes):
-        less = isinstance(operand, bytes) and found < operand
-    else:
-        less = isinstance(operand, int) and found < operand
-    match compare.result:
-        case CompareResult.EQUAL:
-            return equal
-        case CompareResult.NOT_EQUAL:
-            return not equal
-        case CompareResult.LESS:
-            return less
-        case CompareResult.GREATER:
-            return not less and not equal
-        case _:
-            return True
+    relation = _RELATIONS.get(compare.result)
+    if relation is None:
+        return True
+    if _is_alike(found, compare.operand):
+        return relation(found, compare.operand)
+    return relation is ne or relation is gt
+
+
+def _is_alike(found: int | bytes, operand: int | bytes) -> bool:
+    return isinstance(found, bytes) == isinstance(operand, bytes)
 
 
 def _check(state: State, txn: Txn, path: Path) -> Failure | None:
@@ -174,7 +192,7 @@ def _check_range(state: State, query: Range) -> Failure | None:
 
 
 def _execute(
-    state: State, txn: Txn, path: Path, writer: Writer, counts: PageCounts
+    state: State, txn: Txn, path: Path, writer: Writer, counts: PageCounts, reads: bool
 ) -> tuple[OperationAnswer, ...]:
     nested = iter(path[1])
     answers: list[OperationAnswer] = []
@@ -183,7 +201,7 @@ def _execute(
             previous = put(op, writer)
             answers.append(PutAnswer(writer.main, previous))
         elif isinstance(op, Range):
-            answer = read(state, op, counts, writer.revision)
+            answer = read(state, op, counts, writer.revision) if reads else _NOT_READ
             assert isinstance(answer, RangeAnswer), "INV-TXN-ATOMIC"
             answers.append(answer)
         elif isinstance(op, DeleteRange):
@@ -191,5 +209,6 @@ def _execute(
             answers.append(DeleteAnswer(writer.revision, deleted, gone))
         else:
             inner = next(nested)
-            answers.append(TxnAnswer(0, inner[0], _execute(state, op, inner, writer, counts)))
+            done = _execute(state, op, inner, writer, counts, reads)
+            answers.append(TxnAnswer(0, inner[0], done))
     return tuple(answers)

@@ -114,6 +114,15 @@ MEMBERS_FIXED = _etcd(
     UNIMPLEMENTED, "this member serves alone: start it with --listen-peer-urls to add others"
 )
 
+TXN_READS_TOO_MUCH = Failure(
+    RESOURCE_EXHAUSTED,
+    "trine: the transaction compares or reads the same keys too often; split it",
+)
+TXN_READS_LEFT_OUT = Failure(
+    RESOURCE_EXHAUSTED,
+    "trine: the transaction was applied, but its reads have grown too large to be answered",
+)
+
 STREAM_NO_SORT = Failure(UNIMPLEMENTED, "RangeStream does not support custom sort orders")
 STREAM_NO_FILTERS = Failure(UNIMPLEMENTED, "RangeStream does not support revision filters")
 

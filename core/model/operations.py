@@ -321,7 +321,13 @@ class AuthenticatedQuery(NamedTuple):
     query: PlainQuery
 
 
-Query: TypeAlias = PlainQuery | AuthenticatedQuery
+class Recheck(NamedTuple):
+    """Refuse a command if its user may not give it, as of a linearizable read; else propose it."""
+
+    command: Command
+
+
+Query: TypeAlias = PlainQuery | AuthenticatedQuery | Recheck
 
 
 def is_readonly(txn: Txn) -> bool:

@@ -190,7 +190,8 @@ def framed_without_value(version: Version) -> bytes:
     if size >= 0x80 and whole < 0x4003:  # Both lengths take two bytes, as for most objects.
         record = framed[3 : whole - size - 3]
     else:
-        record = record_of(framed)[: -size - 1 - len(varint(size))]
+        begin = 1 + len(varint(_record_size(framed)))
+        record = framed[begin : whole - size - 1 - len(varint(size))]
     return b"\x12" + varint(len(record)) + record
 
 

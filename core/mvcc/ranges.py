@@ -73,7 +73,7 @@ def read(
         return COMPACTED
     else:
         answer = _read_past(state, query, counts, head)
-    if answer.more and header_revision is None and _fetch_limit(query):
+    if answer.more and header_revision is None and fetch_limit(query):
         _remember_rest(counts, query, answer, revision if revision > 0 else head)
     return answer
 
@@ -126,7 +126,7 @@ def _read_head(state: State, query: Range, head: int) -> RangeAnswer:
     count = high - low
     if query.count_only:
         return RangeAnswer(head, (), count, False, query.keys_only)
-    fetch = _fetch_limit(query)
+    fetch = fetch_limit(query)
     if fetch and fetch < count:
         high = low + fetch
     return _finish(index.versions_between(low, high), query, head, count)
@@ -147,7 +147,7 @@ def _read_past(state: State, query: Range, counts: PageCounts, head: int) -> Ran
         count = counts.count(state, key, query.range_end, revision)
         return RangeAnswer(head, (), count, False, query.keys_only)
     scan = index.scan_at(key, span_end(key, query.range_end), revision)
-    fetch = _fetch_limit(query)
+    fetch = fetch_limit(query)
     if not fetch:
         versions = list(scan)
         return _finish(versions, query, head, len(versions))
@@ -160,7 +160,7 @@ def _read_past(state: State, query: Range, counts: PageCounts, head: int) -> Ran
 _FETCH_MAX = (1 << 63) - 1
 
 
-def _fetch_limit(query: Range) -> int:
+def fetch_limit(query: Range) -> int:
     """Return how many keys to read: one more than the limit, or 0 for all.
 
     etcd limits before it sorts if the order is NONE, even where the target then means ascending;

@@ -147,7 +147,7 @@ class AuthService:
     def _offer(self, call: Call, command: AuthChange) -> None:
         """Propose a change; the first one only once all members can read it."""
         if self._node.state.auth.is_used:
-            self._give(call, CommandReceived(call, command, 0))
+            self._give(call, CommandReceived(call, command, len(call.request)))
         else:
             # This member may lag behind the first use.
             then = Onward(call, lambda call, _: self._offer_first(call, command))
@@ -166,7 +166,7 @@ class AuthService:
             if not node.may_use_auth:
                 call.fail(AUTH_TOO_EARLY)
                 return
-        self._give(call, CommandReceived(call, command, 0))
+        self._give(call, CommandReceived(call, command, len(call.request)))
 
     def _give(self, call: Call, given: DriverInput) -> None:
         """Pass a request to the core, with its user while auth is enabled."""

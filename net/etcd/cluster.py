@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 
 from core.events.inputs import ChangeReceived, QueryReceived
 from core.model.answers import Answer, MembersAnswer
+from core.model.checks import check_member
 from core.model.errors import MEMBER_BAD_URLS, MEMBER_NOT_FOUND, Failure
 from core.model.members import Member, MemberRole
 from core.model.operations import (
@@ -62,7 +63,9 @@ class Cluster:
                 self._change(call, remove, pb.MemberRemoveResponse)
             case "MemberUpdate":
                 update = pb.MemberUpdateRequest.FromString(message)
-                if (urls := _peer_urls(update.peerURLs)) is None:
+                if failure := check_member(update.peerURLs):
+                    call.fail(failure)
+                elif (urls := _peer_urls(update.peerURLs)) is None:
                     is_known = update.ID in self._node.state.members
                     call.fail(MEMBER_BAD_URLS if is_known else MEMBER_NOT_FOUND)
                 else:
@@ -75,6 +78,9 @@ class Cluster:
 
     def add(self, call: Call, peer_urls: Sequence[str], role: MemberRole) -> None:
         """Add a member with this role; the answer is that of MemberAdd."""
+        if failure := check_member(peer_urls):
+            call.fail(failure)
+            return
         urls = _peer_urls(peer_urls)
         if urls is None:
             call.fail(MEMBER_BAD_URLS)

@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import NamedTuple, Protocol
 
-from core.auth.permissions import ANONYMOUS, Identity, root_refusal
+from core.auth.permissions import ANONYMOUS, Identity, keyless_refusal, root_refusal
 from core.events.inputs import CommandReceived, QueryReceived
 from core.model.errors import AUTH_OLD_REVISION, INVALID_AUTH_TOKEN, USER_EMPTY, Failure
 from core.model.operations import AuthenticatedCommand, AuthenticatedQuery
+from core.model.tuples import new
 from core.node import Node
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
@@ -91,6 +92,11 @@ class Credentials:
             return root_refusal(self._node.state.auth, who.name)
         return None if who.name else USER_EMPTY
 
+    def keyless_refusal(self, who: Identity) -> Failure | None:
+        """Return why a user may use no key at all, as far as this member knows; else None."""
+        auth = self._node.state.auth
+        return keyless_refusal(auth, who) if auth.enabled else None
+
     def _of_token(self, text: str) -> Identity | Failure | Unapplied:
         node = self._node
         if self.signed is not None:
@@ -122,7 +128,9 @@ class Credentials:
 def signed(given: DriverInput, who: Identity) -> DriverInput:
     """Return a client's request to the core with its user."""
     if isinstance(given, CommandReceived):
-        return given._replace(command=AuthenticatedCommand(*who, given.command))
+        # As in etcd, the name counts: the log holds it with each command.
+        command = new(AuthenticatedCommand, (*who, given.command))
+        return new(CommandReceived, (given.token, command, given.size_bytes + len(who.name)))
     if isinstance(given, QueryReceived) and not isinstance(given.query, AuthenticatedQuery):
         return QueryReceived(given.token, AuthenticatedQuery(*who, given.query))
     return given

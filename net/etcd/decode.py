@@ -60,6 +60,19 @@ def txn_command(message: pb.TxnRequest) -> Txn:
     )
 
 
+def has_more_parts(message: pb.TxnRequest, count: int) -> bool:
+    """Whether a transaction has more compares and operations than this. Cost O(`count`)."""
+    waiting = [message]
+    while waiting:
+        txn = waiting.pop()
+        success, failure = txn.success, txn.failure
+        count -= len(txn.compare) + len(success) + len(failure)
+        if count < 0:
+            return True
+        waiting += (op.request_txn for op in (*success, *failure) if op.HasField("request_txn"))
+    return False
+
+
 def _compare(message: pb.Compare) -> Compare:
     target: int = message.target
     operand: int | bytes

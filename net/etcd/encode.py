@@ -168,7 +168,9 @@ class Encoder:
                 # Nearly all transactions have this form (hot path).
                 digits = self._digits
                 return b"".join((header, b"\x10\x01", _PUT_RESPONSES[len(digits)], digits))
-        return b"".join((header, *_txn_parts(answer)))
+        parts = [header]
+        _append_txn(parts, answer)
+        return b"".join(parts)
 
     def range_parts(self, answer: RangeAnswer) -> list[bytes]:
         """Return a RangeResponse in pieces."""
@@ -253,34 +255,39 @@ def _delete_body(answer: DeleteAnswer) -> bytes:
     return b"".join(parts)
 
 
-def _txn_parts(answer: TxnAnswer) -> list[bytes]:
-    parts = [b"\x10\x01" if answer.succeeded else b""]
-    parts += (_response_op(each) for each in answer.answers)
-    return parts
+def _append_txn(parts: list[bytes], answer: TxnAnswer) -> int:
+    """Add the fields of a TxnResponse behind its header; return their size in bytes."""
+    parts.append(b"\x10\x01" if answer.succeeded else b"")
+    size = len(parts[-1])
+    for each in answer.answers:
+        size += _append_response_op(parts, each)
+    return size
 
 
-def _response_op(answer: OperationAnswer) -> bytes:
-    """Return one ResponseOp as field 3 of a TxnResponse; its header has only a revision."""
-    head = b"\x18" + varint(answer.revision) if answer.revision else b""
-    header = b"\x0a" + varint(len(head)) + head
-    match answer:
-        case RangeAnswer():
-            kvs = _versions(answer.versions, answer.keys_only)
-            body = b"".join((header, *kvs, _range_tail(answer.more, answer.total)))
-            tag = b"\x0a"
-        case PutAnswer(_, previous):
-            body = header if previous is None else header + previous.framed
-            tag = b"\x12"
-        case DeleteAnswer():
-            body = header + _delete_body(answer)
-            tag = b"\x1a"
-        case TxnAnswer():
-            body = b"".join((header, *_txn_parts(answer)))
-            tag = b"\x22"
-    size = len(body)
-    head = tag + varint(size)
-    # The body of a range may be large, so it is copied only once.
-    return b"".join((b"\x1a", varint(len(head) + size), head, body))
+def _append_response_op(parts: list[bytes], answer: OperationAnswer) -> int:
+    """Add a ResponseOp as field 3 of a TxnResponse; return its size. Its header is a revision.
+
+    Keys and values may be large and deeply nested, so they are not copied here.
+    """
+    at = len(parts)
+    parts.append(b"")
+    if isinstance(answer, TxnAnswer):
+        tag, size = b"\x22", _append_txn(parts, answer)
+    else:
+        if isinstance(answer, RangeAnswer):
+            tag, body = b"\x0a", _versions(answer.versions, answer.keys_only)
+            body.append(_range_tail(answer.more, answer.total))
+        elif isinstance(answer, PutAnswer):
+            tag, body = b"\x12", [b"" if answer.previous is None else answer.previous.framed]
+        else:
+            tag, body = b"\x1a", [_delete_body(answer)]
+        parts += body
+        size = sum(map(len, body))
+    revision = b"\x18" + varint(answer.revision) if answer.revision else b""
+    header = b"\x0a" + varint(len(revision)) + revision
+    head = tag + varint(len(header) + size) + header
+    parts[at] = b"\x1a" + varint(len(head) + size) + head
+    return len(parts[at]) + size
 
 
 def _permission(permission: Permission) -> bytes:

@@ -27,6 +27,7 @@ from core.events.inputs import (
 )
 from core.events.watch_types import WatchCreate
 from core.model import checks
+from core.model.answers import Answer
 from core.model.errors import (
     CANCELED,
     DEADLINE_EXCEEDED,
@@ -35,13 +36,15 @@ from core.model.errors import (
     NO_LEADER,
     NOT_FOR_LEARNERS,
     STOPPED,
+    TOO_MANY_OPS,
     USER_EMPTY,
     Failure,
 )
-from core.model.limits import LEASE_TTL_S_MIN
+from core.model.limits import LEASE_TTL_S_MIN, txn_parts_max
 from core.model.operations import (
     AlarmList,
     AlarmSet,
+    Barrier,
     Compact,
     HashKv,
     LeaseGrant,
@@ -75,6 +78,8 @@ from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, vital
 
 TOKEN_WAIT_MS = 5_000
 """How long a request waits until this member has applied the login of its token."""
+SHORT_TXN_BYTES_MAX = 16 << 10
+"""As in etcd, a transaction is checked before its user, up to this size: 10 ms of work at most."""
 RAFT_ENVELOPE_BYTES = 17
 """The bytes that etcd's Raft entry adds to a request: header id, tags and lengths."""
 
@@ -157,6 +162,7 @@ class Services:
         self._metrics = metrics
         self._administration = administration
         self._txn_ops_max = txn_ops_max
+        self._txn_parts_max = txn_parts_max(txn_ops_max)
         self._watch_jitter_ms_max = watch_jitter_ms_max
         self._lease_ttl_s_min = lease_ttl_s_min
         self._bits = bits
@@ -334,7 +340,36 @@ class Services:
                 self.inputs.append(signed(QueryReceived(then, RootBarrier()), who))
             else:
                 method.begin(self, method, call, message)
-            return
+        elif len(message) <= SHORT_TXN_BYTES_MAX or method.form is not Form.TXN:
+            self._begin_signed(method, call, message, who)
+        elif isinstance(who, Failure) or not who.name:
+            call.fail(who if isinstance(who, Failure) else USER_EMPTY)
+        elif credentials.keyless_refusal(who):
+            # This member may lag behind a grant.
+            again = partial(self._begin_long_txn, method, message, credentials, who)
+            self.inputs.append(QueryReceived(Onward(call, again), Barrier()))
+        else:
+            self._begin_signed(method, call, message, who)
+
+    def _begin_long_txn(
+        self,
+        method: Method,
+        message: bytes,
+        credentials: Credentials,
+        who: Identity,
+        call: Call,
+        _: Answer,
+    ) -> None:
+        """Refuse a transaction unparsed if its user still may use no key; else start it anew."""
+        if failure := credentials.keyless_refusal(who):
+            call.fail(failure)
+        else:
+            self._begin(method, call, message)
+
+    def _begin_signed(
+        self, method: Method, call: Call, message: bytes, who: Identity | Failure
+    ) -> None:
+        """Start a request, and add its user to what it gives to the core."""
         first = len(self.inputs)
         method.begin(self, method, call, message)
         given, self.inputs[first:] = self.inputs[first:], []
@@ -514,7 +549,12 @@ class Services:
         """KV.Txn. A read-only transaction does not enter the log."""
         command = decode_txn(message)
         if command is None:
-            command = decode.txn_command(pb.TxnRequest.FromString(message))
+            request, parts_max = pb.TxnRequest.FromString(message), self._txn_parts_max
+            # A part takes two bytes at least.
+            if len(message) > 2 * parts_max and decode.has_more_parts(request, parts_max):
+                call.fail(TOO_MANY_OPS)
+                return
+            command = decode.txn_command(request)
             if failure := checks.check_txn(command, self._txn_ops_max):
                 call.fail(failure)
                 return

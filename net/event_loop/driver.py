@@ -28,7 +28,7 @@ from core.events.effects import (
     TransferLeadership,
 )
 from core.events.inputs import CommandReceived, Committed, Input, ReadReady, Ticked
-from core.model.codec import Proposed
+from core.model.codec import LONG_ENTRY_KIND, Proposed
 from core.model.ids import Index, MemberId, Term
 from core.model.members import configuration, fits
 from core.model.tuples import new
@@ -72,6 +72,7 @@ from net.journal import PACK as PACK_FRAME, Frame, HardState, Journal, SnapshotM
 from net.observe.metrics import Metrics
 from net.raft import replicator as raft
 from net.raft.changes import change_of
+from net.raft.messages import SHORT_ENTRY_BYTES_MAX, forwards_long_entry
 from net.raft.replicator import Replicator
 from net.store.store import Store
 
@@ -563,9 +564,15 @@ class Driver:
     def _hear(self, given: PeerMessage) -> None:
         peer, channel, data = given
         if channel == RAFT:
-            self._raft_inputs.append(new(raft.Receive, (peer, data)))
+            # An older member forwards long entries unchecked, and would drop them as a follower.
+            if len(data) <= SHORT_ENTRY_BYTES_MAX or self._may_send_long(peer, data):
+                self._raft_inputs.append(new(raft.Receive, (peer, data)))
         elif (heard := self._outbox.heard(given)) is not None:
             self._perform(self.node.step(heard), self.node.now_ms)
+
+    def _may_send_long(self, peer: int, data: bytes) -> bool:
+        contacts = self.node.membership.contacts
+        return not forwards_long_entry(data) or contacts.reads(peer, LONG_ENTRY_KIND)
 
     def _tell_engine(self, given: SnapshotGone | LeadershipTo) -> None:
         is_sent = isinstance(given, SnapshotGone)

@@ -6,8 +6,10 @@ An unknown peer costs at most `HALF_OPEN_MAX` connections of `GREETING_BYTES_MAX
 
 from typing import Final
 
-FRAME_BYTES_MAX: Final = 16 << 20
-"""Largest frame accepted from a member; raised for members that allow larger requests."""
+from net.raft.messages import ENTRY_BYTES_MAX
+
+FRAME_BYTES_MAX: Final = ENTRY_BYTES_MAX + (1 << 16)
+"""Largest frame accepted from a member: a message with the longest entry, which travels alone."""
 GREETING_BYTES_MAX: Final = 4 << 10
 """Largest frame before the greeting is accepted."""
 GREETING_MS_MAX: Final = 5_000

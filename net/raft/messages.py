@@ -20,13 +20,17 @@ from collections.abc import Sequence
 from struct import Struct, error
 from typing import NamedTuple
 
-from core.model.limits import PACK_BYTES_MAX
+from core.model.limits import COMMAND_BYTES_MAX, PACK_BYTES_MAX
 from core.model.tuples import new
 from net.raft.changes import MARK, change_of
 from net.raft.replicator import Entry
 
 NUMBER_MAX = 1 << 62
-ENTRY_BYTES_MAX = PACK_BYTES_MAX + (1 << 16)
+_FRAMING_BYTES = 1 << 16
+"""More than a pack adds to its commands."""
+ENTRY_BYTES_MAX = COMMAND_BYTES_MAX + _FRAMING_BYTES
+SHORT_ENTRY_BYTES_MAX = PACK_BYTES_MAX + _FRAMING_BYTES
+"""Members that do not read `core.model.codec.LONG_ENTRY_KIND` drop a message with a longer one."""
 NO_ROOM = 1
 """`upto_term` of an AppendEntriesResponse whose logs match: the sender's disk has no room."""
 ENTRIES_MAX = 1 << 16
@@ -223,6 +227,11 @@ def encode_append(head: tuple[int, int, int, int, int], count: int, entries: byt
 def kind_of(data: bytes) -> str:
     """Return the name of a message's class, for traces."""
     return _NAMES.get(data[0], "unknown") if data else "nothing"
+
+
+def forwards_long_entry(data: bytes) -> bool:
+    """Whether a message is a ForwardedProposal above `SHORT_ENTRY_BYTES_MAX`."""
+    return len(data) - _PROPOSAL_HEAD.size > SHORT_ENTRY_BYTES_MAX and data[0] == _PROPOSAL
 
 
 def decode(data: bytes) -> Message:

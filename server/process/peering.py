@@ -20,7 +20,7 @@ from net.observe.telemetry import SILENT, Logger
 from net.peers.dial import Adopt, ThreadDialler
 from net.peers.hello import Contact
 from net.peers.identity import hosts, is_loopback
-from net.peers.limits import CALL_MS, FRAME_BYTES_MAX
+from net.peers.limits import CALL_MS
 from net.peers.mesh import Mesh, Self
 from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
@@ -230,13 +230,7 @@ def member_peers(
         adopt,
         config.peer_plaintext,
     )
-    me = Self(
-        identity.cluster_id,
-        identity.member_id,
-        bits(64),
-        config.peer_pinned,
-        frame_bytes_max=FRAME_BYTES_MAX + 2 * config.request_bytes_max,
-    )
+    me = Self(identity.cluster_id, identity.member_id, bits(64), config.peer_pinned)
     first = first_contacts(config, restored_for(opened.driver.store))
     roster = LogRoster(opened.driver, first)
     mesh = Mesh(me, roster, dialler, log, bits, clock_us, opened.greeter)

@@ -15,7 +15,7 @@ from google.protobuf.message import Message
 
 from core.events import inputs
 from core.events.effects import Effect, Propose, ReadIndex, Reply
-from core.model import checks, limits, operations as ops
+from core.model import checks, codec, limits, operations as ops
 from core.model.answers import Answer, RangeAnswer, RangeChunk
 from core.model.errors import COMPACTED, Failure
 from core.model.incremental import IncrementalJob
@@ -142,7 +142,13 @@ class KeysFuzzer(CoreFuzzer):
     def _write(self, request: Message, command: ops.Command | Failure) -> None:
         self.note(request)
         due = _outcome(lambda: self._oracle.call("", request))
-        self._compare(command if isinstance(command, Failure) else self.apply(command)[0], due)
+        if isinstance(command, ops.Txn):
+            # Only the member whose client waits reads a transaction's ranges.
+            (proposal,) = only(Propose, self.step(inputs.CommandReceived(0, command, 0)))
+            same("INV-CODEC-EXACT", codec.decode(proposal.payload).command, command)
+            self._compare(answers_in(self.commit(proposal.payload))[0], due)
+        else:
+            self._compare(command if isinstance(command, Failure) else self.apply(command)[0], due)
 
     # Reads.
 

@@ -51,11 +51,13 @@ def apply_reads_the_clock() -> Generator[None]:
         where.node = self
         commit(self, given)
 
-    def timed(state: State, command: Command, index: int, term: int, counts: PageCounts) -> Applied:
+    def timed(
+        state: State, command: Command, index: int, term: int, counts: PageCounts, reads: bool
+    ) -> Applied:
         if type(command) is Put and where.node is not None and index % 7 == 0:
             late = b"!" if where.node.now_ms % 2 else b""
             command = command._replace(value=command.value + late)
-        return apply(state, command, index, term, counts)
+        return apply(state, command, index, term, counts, reads)
 
     with swapped(node.Node, "on_committed", noting), swapped(node, "apply", timed):
         yield

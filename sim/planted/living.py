@@ -11,6 +11,7 @@ from core.events.effects import Effect
 from core.events.watch_types import Watcher
 from core.mvcc.state import State
 from core.watch.hub import WatchHub
+from net.raft import messages
 from sim.environment.swapping import swapped
 from sim.histories.ops import Put, Range
 from sim.planted.bug import Catalogue, ask, fault, script, watch
@@ -69,4 +70,19 @@ def catching_up_never_ends() -> Generator[None]:
         watcher.start = 1 << 60
 
     with swapped(WatchHub, "catch_up", once), swapped(WatchHub, "join_group", losing):
+        yield
+
+
+@LIVING.bug(
+    "liveness",
+    budget=0,
+    directed=script(
+        *(ask(900, Put("k", str(n) * 2_000), client=n, member=n) for n in range(3)),
+        *(ask(9_000 + n, Put("k", str(n)), client=n, member=n) for n in range(3)),
+        engine="raft",
+    ),
+)
+def followers_take_less_than_leaders_append() -> Generator[None]:
+    """Followers have a limit for entries of their own, below what admission lets through."""
+    with swapped(messages, "ENTRY_BYTES_MAX", 1_000):
         yield

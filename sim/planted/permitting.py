@@ -1,5 +1,8 @@
 """Planted bugs of rights: when they are checked, for which operations, and which count."""
 
+# Planted bugs use internals of the product.
+# pyright: reportPrivateUsage=false
+
 from collections.abc import Callable, Generator, Sequence
 from copy import copy
 
@@ -10,7 +13,8 @@ from core.auth.commands import AuthChange
 from core.auth.permissions import refusal
 from core.auth.rights import Permission, Rights, rights_of
 from core.auth.users import Auth
-from core.events.inputs import QueryReceived
+from core.events.effects import Reply
+from core.events.inputs import CommandReceived, QueryReceived
 from core.model.answers import Answer
 from core.model.errors import Failure
 from core.model.operations import (
@@ -140,4 +144,25 @@ def only_the_last_permission_counts() -> Generator[None]:
         return rights_of(permissions[-1:])
 
     with swapped(users, "rights_of", last):
+        yield
+
+
+@PERMITTING.bug(
+    "auth",
+    klass="auth/denied",
+    budget=4,
+    auth=True,
+    directed=_revoking(writes=True),
+)
+def a_lagging_member_refuses_at_once() -> Generator[None]:
+    """A member refuses a write by the rights that it knows, without catching up first."""
+    take = node.Node.on_command
+
+    def hasty(self: node.Node, given: CommandReceived) -> None:
+        if refused := machine.refusal_of_user(self.state, given.command):
+            self._effects.append(Reply(given.token, refused))
+        else:
+            take(self, given)
+
+    with swapped(node.Node, "on_command", hasty):
         yield

@@ -90,10 +90,12 @@ def _race(lease: int) -> Item:
 def expiry_ends_a_lease_granted_again() -> Generator[None]:
     """The expiry of a revoked lease ends the lease that was granted under its id since."""
 
-    def by_id(state: State, command: Command, index: int, term: int, counts: PageCounts) -> Applied:
+    def by_id(
+        state: State, command: Command, index: int, term: int, counts: PageCounts, reads: bool
+    ) -> Applied:
         if type(command) is LeaseExpire and (lease := state.leases.get(command.id)) is not None:
             command = command._replace(generation=lease.generation)
-        return apply(state, command, index, term, counts)
+        return apply(state, command, index, term, counts, reads)
 
     with swapped(node, "apply", by_id):
         yield

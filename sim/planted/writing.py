@@ -15,6 +15,7 @@ from core.events.inputs import CommandReceived
 from core.model.answers import DeleteAnswer, PutAnswer, RangeAnswer
 from core.model.codec import ProposalId, encode
 from core.model.errors import Failure
+from core.model.members import Change
 from core.model.operations import (
     Command,
     Compare,
@@ -248,8 +249,10 @@ def unknown_proposals_are_tried_again() -> Generator[None]:
     """A proposal of unknown outcome is proposed again."""
     propose = node.Node.propose
 
-    def noting(self: node.Node, command: Command) -> int:
-        sequence = propose(self, command)
+    def noting(
+        self: node.Node, command: Command, change: Change | None = None, payload: bytes = b""
+    ) -> int:
+        sequence = propose(self, command, change, payload)
         vars(self).setdefault("offered", {})[sequence] = command
         return sequence
 

@@ -13,7 +13,7 @@ from attrs import evolve
 
 from core.auth.permissions import Identity
 from core.auth.users import ROOT
-from core.events.effects import Effect, Propose, Reply
+from core.events.effects import Effect, Reply
 from core.events.inputs import (
     ChangeReceived,
     CommandReceived,
@@ -59,6 +59,7 @@ from net.raft import replicator as raft
 from net.raft.local import LocalEngine
 from net.store.store import Store
 from sim.audit.members import OBSERVED, one_by_one
+from sim.audit.offers import Offers
 from sim.client_wire.words import raw, request
 from sim.consensus.engines import change_asked, engine_of, kind_of, node_config
 from sim.consensus.ledger import Ledger
@@ -250,6 +251,7 @@ class Member:
         """Report proposed commands and applied packs to the cluster."""
         step = node.step
         origin, audit = node.config.origin, self.surroundings.audit
+        offers = Offers()
 
         def observed(given: Input) -> Sequence[Effect]:
             effects = step(given)
@@ -258,18 +260,22 @@ class Member:
             elif type(given) is CommandsReceived:
                 for each in one_by_one(given, effects):
                     report(*each)
+            elif offers.open:
+                note_offers(given, effects)
             return effects
 
         def report(given: Input, effects: Sequence[Effect]) -> None:
             audit.stepped(self.number, node, given, effects)
             if type(given) is Committed:
                 self.surroundings.applied(self.number, given, effects, node.state)
-            elif type(given) is CommandReceived:
-                for effect in effects:
-                    if isinstance(effect, Propose) and effect.command is given.command:
-                        asking = cast(Asking, given.token)
-                        proposal = ProposalId(origin, effect.sequence)
-                        self.surroundings.offered(asking.number, asking.op, proposal)
+            if type(given) is CommandReceived or offers.open:
+                note_offers(given, effects)
+
+        def note_offers(given: Input, effects: Sequence[Effect]) -> None:
+            for offered, effect in offers.proposed(given, effects):
+                asking = cast(Asking, offered.token)
+                proposal = ProposalId(origin, effect.sequence)
+                self.surroundings.offered(asking.number, asking.op, proposal)
 
         node.step = observed  # type: ignore[method-assign]  # it looks on, and changes nothing
 

@@ -12,7 +12,7 @@ from typing import cast
 
 from attrs import define, field
 
-from core.events.effects import Effect, Propose
+from core.events.effects import Effect
 from core.events.inputs import CommandReceived, CommandsReceived, Committed, Input
 from core.model.codec import ProposalId
 from core.mvcc import invariants
@@ -20,6 +20,7 @@ from core.mvcc.state import State
 from core.node import Node
 from net.etcd.calls import Call, Hidden
 from sim.audit.members import OBSERVED, Audit, one_by_one
+from sim.audit.offers import Offers
 from sim.environment.world import APPLY, World
 from sim.histories.history import Logged
 from sim.histories.logbook import parted, written
@@ -55,6 +56,7 @@ class CommonLog:
         `who` returns the member that runs.
         """
         step = Node.step
+        offers = Offers()
 
         def observed(node: Node, given: Input) -> Sequence[Effect]:
             effects = step(node, given)
@@ -71,12 +73,9 @@ class CommonLog:
                 self.audit.stepped(who(), node, given, effects)
             if kind is Committed:
                 self._applied(who(), cast(Committed, given), effects, node.state)
-            elif kind is CommandReceived:
-                offered = cast(CommandReceived, given)
-                for effect in effects:
-                    if isinstance(effect, Propose) and effect.command is offered.command:
-                        proposal = ProposalId(node.config.origin, effect.sequence)
-                        self._offered(offered.token, proposal)
+            if kind is CommandReceived or offers.open:
+                for offered, effect in offers.proposed(given, effects):
+                    self._offered(offered.token, ProposalId(node.config.origin, effect.sequence))
 
         # It only observes the call.
         Node.step = observed  # type: ignore[assignment, method-assign]

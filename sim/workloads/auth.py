@@ -69,11 +69,14 @@ def _keys(item: Item) -> tuple[str, str]:
 
 
 def _grant(item: Item, memory: Memory) -> Performance:
+    """Give a role a permission, then use it at the next member, which may not know of it yet."""
     member = verbs.at(item, memory)
     yield from _begin(memory, member)
     key, end = _keys(item)
     role, kind = verbs.text(item, "role"), verbs.text(item, "kind")
     yield Ask(Auth("RoleGrantPermission", "", role, key, end, kind), member)
+    op = Range(key) if kind == "read" else Delete(key)
+    yield Ask(op, (member + 1) % memory.options.members, USERS[ROLES.index(role)])
 
 
 def _revoke(item: Item, memory: Memory) -> Performance:

@@ -352,6 +352,7 @@ class World:
         if self.who != ANONYMOUS:
             command = AuthenticatedCommand(*self.who, command)
         self._take(self.node.step(CommandReceived("client", command, 100)))
+        self._take(self.node.begin_reads())
 
     def _ask(self, query: PlainQuery, failure: Failure | None) -> None:
         if failure is not None:

@@ -118,8 +118,8 @@ def txn_fails_half_applied() -> Generator[None]:
     """The reads of a transaction are checked one by one, after its earlier writes (etcd #18667)."""
     run = txn.run
 
-    def late(state: State, command: Txn, writer: Writer, counts: PageCounts) -> machine.Answer:  # type: ignore[name-defined]  # the name that machine has for it
-        answer = run(state, command, writer, counts)
+    def late(state: State, command: Txn, writer: Writer, counts: PageCounts, reads: bool) -> object:
+        answer = run(state, command, writer, counts, reads)
         if type(answer) is Failure:
             for op in command.success:
                 if type(op) is Put:
@@ -135,8 +135,8 @@ def failed_txn_burns_a_revision() -> Generator[None]:
     """A transaction that is refused uses up a revision (kine #676)."""
     shipped = machine._txn
 
-    def wasteful(state: State, command: Txn, counts: PageCounts) -> machine.Applied:
-        applied = shipped(state, command, counts)
+    def wasteful(state: State, command: Txn, counts: PageCounts, reads: bool) -> machine.Applied:
+        applied = shipped(state, command, counts, reads)
         if type(applied.answer) is Failure:
             state.revision += 1
         return applied

@@ -83,13 +83,20 @@ def test_a_part_of_a_message_or_more_than_one_is_none(message: Message) -> None:
         messages.ForwardedProposal(1, 1, b"\xc1"),
         messages.ForwardedProposal(1, 1, b"\xc1\x09" + bytes(7) + b"\x01"),
         messages.ForwardedProposal(1, 1, framed(Change(ChangeKind.REMOVE, 0), b"")),
-        messages.ForwardedProposal(1, 1, bytes(messages.ENTRY_BYTES_MAX + 1)),
     ],
     ids=str,
 )
 def test_numbers_out_of_bounds_are_refused(message: Message) -> None:
     with pytest.raises(WireError):
         decode(encode(message))
+
+
+def test_an_entry_is_accepted_up_to_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(messages, "ENTRY_BYTES_MAX", 1_000)
+    longest = messages.ForwardedProposal(1, 1, bytes(1_000))
+    assert decode(encode(longest)) == longest
+    with pytest.raises(WireError):
+        decode(encode(messages.ForwardedProposal(1, 1, bytes(1_001))))
 
 
 def test_a_pickle_is_no_message() -> None:

@@ -1,0 +1,142 @@
+"""What a transaction would cost at the present state: the keys it visits, the bytes it returns.
+
+A few bytes name a range of any size, and one transaction can name it thousands of times. The limits
+leave room for two passes over the store and one copy of it, so only a transaction that repeats
+itself exceeds them. Its branches are weighed apart; a nested transaction counts with both.
+
+Cost: O(log n) for each part, and the reads themselves where they return so many keys that their
+size matters.
+"""
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from itertools import accumulate
+
+from core.model.errors import Failure
+from core.model.keys import span_end
+from core.model.limits import ANSWER_BYTES_MAX, TXN_ANSWER_BYTES_MAX, TXN_KEYS_MAX
+from core.model.operations import Compare, Operation, Put, Range, SortOrder, SortTarget, Txn
+from core.model.records import Version
+from core.mvcc.ranges import PageCounts, fetch_limit, read
+from core.mvcc.state import State
+from core.mvcc.superseded import framed_size
+
+
+def is_light(txn: Txn) -> bool:
+    """Whether a transaction is within the limits at any state: one compare, one operation."""
+    success, failure = txn.success, txn.failure
+    return (
+        len(txn.compares) < 2
+        and (not success or (len(success) == 1 and type(success[0]) is not Txn))
+        and (not failure or (len(failure) == 1 and type(failure[0]) is not Txn))
+    )
+
+
+def is_too_heavy(
+    state: State, txn: Txn, counts: PageCounts, put_bytes_max: int, *, compares: bool = True
+) -> bool:
+    """Whether a transaction visits too many keys, or returns too many bytes.
+
+    `put_bytes_max`: the size of the largest put. Without `compares` only the reads count.
+    """
+    keys_max = TXN_KEYS_MAX + 2 * (len(state.index.live) + len(state.index.history))
+    bytes_max = min(TXN_ANSWER_BYTES_MAX + put_bytes_max + state.resident_bytes, ANSWER_BYTES_MAX)
+    for ops in (txn.success, txn.failure):
+        branch = _Branch(state, txn.compares, ops)
+        visited = list(map(branch.visited, branch.reads))
+        if sum(visited) + (branch.compared() if compares else 0) > keys_max:
+            return True
+        if sum(map(_copied_keys, branch.reads, visited)) * put_bytes_max > bytes_max:
+            sizes = (branch.copied_bytes(query, counts) for query in branch.reads)
+            if any(total > bytes_max for total in accumulate(sizes)):
+                return True
+    return False
+
+
+class _Branch:
+    """The parts of one branch, at all depths. A read may also find what the branch puts."""
+
+    __slots__ = ("_compares", "_put_bytes", "_put_keys", "_state", "reads")
+
+    def __init__(self, state: State, compares: Sequence[Compare], ops: Sequence[Operation]) -> None:
+        self.reads: list[Range] = []
+        self._state = state
+        self._compares = list(compares)
+        puts: list[Put] = []
+        waiting = list(ops)
+        while waiting:
+            op = waiting.pop()
+            if type(op) is Range:
+                self.reads.append(op)
+            elif type(op) is Put:
+                puts.append(op)
+            elif type(op) is Txn:
+                self._compares += op.compares
+                waiting += (*op.success, *op.failure)
+        puts = sorted(puts) if self.reads else []
+        self._put_keys = [put.key for put in puts]
+        self._put_bytes = [0, *accumulate(len(put.key) + len(put.value) for put in puts)]
+
+    def compared(self) -> int:
+        """Return how many keys the compares of ranges visit at most."""
+        return sum(self._live(each) for each in self._compares if each.range_end)
+
+    def visited(self, query: Range) -> int:
+        """Return how many keys a read visits at most."""
+        if not query.range_end:
+            return 1
+        state = self._state
+        first, last = self._puts_in(query)
+        keys, counted = last - first, 0
+        if 0 < query.revision <= state.revision:
+            keys += state.index.population(query.key, span_end(query.key, query.range_end))
+            # An old revision is counted by the changes since, but by its keys after a write.
+            counted = keys
+        else:
+            keys += self._live(query)
+        fetched = 0 if query.count_only else fetch_limit(query) or keys
+        return min(keys, fetched + counted)
+
+    def copied_bytes(self, query: Range, counts: PageCounts) -> int:
+        """Return about how many bytes a read returns, or goes through in order to sort."""
+        if query.count_only:
+            return 0
+        first, last = self._puts_in(query)
+        versions = self._found(query, counts)
+        # An old version may have to be restored from a delta, even for its key.
+        if query.keys_only and query.revision <= 0:
+            size_bytes = sum(len(version.key) for version in versions)
+        else:
+            size_bytes = sum(map(framed_size, versions))
+        if _sorts_bytes(query):
+            whole = self._found(Range(query.key, query.range_end, revision=query.revision), counts)
+            by_value = query.sort_target == SortTarget.VALUE
+            sizes = (each.value_size if by_value else len(each.key) for each in whole)
+            size_bytes = max(size_bytes, sum(sizes))
+        return size_bytes + self._put_bytes[last] - self._put_bytes[first]
+
+    def _found(self, query: Range, counts: PageCounts) -> Sequence[Version]:
+        found = read(self._state, query, counts, self._state.revision)
+        return () if isinstance(found, Failure) else found.versions
+
+    def _live(self, part: Compare | Range) -> int:
+        low, high = self._state.index.positions(part.key, span_end(part.key, part.range_end))
+        return high - low
+
+    def _puts_in(self, query: Range) -> tuple[int, int]:
+        keys = self._put_keys
+        if not keys:
+            return 0, 0
+        first, end = bisect_left(keys, query.key), span_end(query.key, query.range_end)
+        return first, len(keys) if end is None else max(first, bisect_left(keys, end))
+
+
+def _copied_keys(query: Range, visited: int) -> int:
+    return min(visited, query.limit) if query.limit > 0 and not _sorts_bytes(query) else visited
+
+
+def _sorts_bytes(query: Range) -> bool:
+    target = query.sort_target
+    return target == SortTarget.VALUE or (
+        target == SortTarget.KEY and query.sort_order == SortOrder.DESCEND
+    )
