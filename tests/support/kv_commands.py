@@ -38,7 +38,7 @@ def call(*words: str | bytes, stdin: bytes = b"", env: Mapping[str, str] = PATIE
 def started(*words: str | bytes, **streams: object) -> Generator[subprocess.Popen[bytes]]:
     """Start a program with pipes for its output, and end it in any case."""
     streams = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **streams}
-    env = {**os.environ, **PATIENT}
+    env = {**os.environ, **PATIENT, "ETCDCTL_KEEPALIVE_TIMEOUT": "60s"}
     env.pop("PYTHONUNBUFFERED", None)
     with subprocess.Popen(words, cwd=CHECKOUT, env=env, bufsize=0, **streams) as process:
         try:

@@ -16,11 +16,11 @@ from server.cli.kv import failover
 from server.cli.kv.endings import CommandError, Exit
 from server.cli.kv.options import (
     AFTER_DASHES,
-    INT64,
     EtcdctlCommand,
     access_from,
     format_of,
     global_flag,
+    int64,
     lease_of,
     one_of,
     range_of,
@@ -50,7 +50,7 @@ _from_key = click.option("--from-key", is_flag=True, help="All keys from KEY on,
 
 
 def _number(flag: str, text: str) -> Any:
-    return click.option(flag, type=INT64, default=0, metavar="N", help=text)
+    return click.option(flag, type=int64, default="0", metavar="N", help=text)
 
 
 @click.command(cls=EtcdctlCommand)
@@ -243,7 +243,7 @@ def watch(
         prev_kv=prev_kv,
         progress_notify=progress_notify,
     )
-    shown, access, output = format_of(shared), access_from(shared), Output()
+    shown, access, output = format_of(shared), access_from(shared, pings=True), Output()
     exit_with_reader()
     Watch(access, wanted, lambda response: output.show(shown.pieces(response)), note).run()
 

@@ -46,7 +46,8 @@ def write(
             return member.ask(method, request, decode)
         except CallError as fault:
             if fault.is_inconclusive:
-                raise CommandError(Exit.ERROR, f"{fault}. {_UNKNOWN}") from fault
+                sentence = f"{member.endpoint}: {fault.details}. {_UNKNOWN}"
+                raise CommandError(Exit.ERROR, sentence) from fault
             raise
         except KeyboardInterrupt:
             raise CommandError(Exit.INTERRUPTED, f"interrupted. {_UNKNOWN}") from None
@@ -64,7 +65,7 @@ def on_any_member(
     """
     ends_s = time.monotonic() + access.timeout_s
     faults: dict[str, CallError] = {}
-    code = Exit.BAD_CONNECTION
+    was_reached = False
     for endpoint in cycle(access.endpoints):
         is_connected = False
         try:
@@ -75,18 +76,19 @@ def on_any_member(
             if not may_succeed_elsewhere(fault):
                 raise refused(fault, Exit.ERROR if is_connected else Exit.BAD_CONNECTION) from fault
             faults[endpoint] = fault
-            if is_connected or fault.details == NO_LEADER.text:
-                code = Exit.ERROR
+            was_reached |= is_connected or fault.details == NO_LEADER.text
         if len(faults) == len(set(access.endpoints)):
             if time.monotonic() >= ends_s:
                 break
             if endpoint == access.endpoints[-1]:
                 time.sleep(RETRY_S)
     advice = (
-        "Start a member (trine serve), or name one that runs with --endpoints"
-        if code is Exit.BAD_CONNECTION
-        else "Run trine doctor; a large range may need a longer --command-timeout"
+        "Run trine doctor; a large range may need a longer --command-timeout"
+        if was_reached
+        else "Start a member (trine serve), or name one that runs with --endpoints"
     )
+    # etcdctl waits for a connection only to log in; else it is the request that fails.
+    code = Exit.ERROR if was_reached or access.login is None else Exit.BAD_CONNECTION
     raise CommandError(code, f"{'; '.join(map(str, faults.values()))}. {advice}")
 
 

@@ -17,7 +17,7 @@ from server.cli.kv.endings import CommandError, Exit
 from server.cli.kv.formats import FORMATS, Format
 from server.cli.kv.streams import printable
 
-INT64: Final = click.IntRange(-(1 << 63), (1 << 63) - 1)
+_INT64: Final = range(-(1 << 63), 1 << 63)
 AFTER_DASHES: Final = f"{__name__}.after_dashes"
 """Key in `Context.meta`: how many words follow `--`."""
 
@@ -30,7 +30,7 @@ _TRUTH: Final = {
     **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),
 }
 _EPILOG: Final = (
-    "Exit codes are etcdctl's: 0 success, 1 failure or unknown flag, 2 no connection, "
+    "Exit codes are etcdctl's: 0 success, 1 failure or unknown flag, 2 failed login, "
     "4 unsupported value of a flag, 5 watch canceled, 128 wrong arguments."
 )
 _COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])
@@ -111,12 +111,12 @@ def shared_options(command: _COMMAND) -> _COMMAND:
         "--keepalive-timeout": {
             "type": DURATION,
             "default": "6s",
-            "help": "Give up a connection whose ping is unanswered for this long.",
+            "help": "A watch leaves a member whose ping is unanswered for this long.",
         },
         "--keepalive-time": {
             "type": DURATION,
             "default": "10s",
-            "help": "Ping a silent member after this time, 10s at least.",
+            "help": "A watch pings a silent member after this time, 10s at least.",
         },
         "--dial-timeout": {
             "type": DURATION,
@@ -138,8 +138,11 @@ def format_of(shared: Mapping[str, Any]) -> Format:
     return Format(name, is_hex=shared["hex"])
 
 
-def access_from(shared: Mapping[str, Any]) -> Access:
-    """Return how members are reached. Raises CommandError, click.UsageError."""
+def access_from(shared: Mapping[str, Any], *, pings: bool = False) -> Access:
+    """Return how members are reached. Raises CommandError, click.UsageError.
+
+    Only a watch needs pings to notice a silent member: other requests have a timeout.
+    """
     if shared["insecure_skip_tls_verify"]:
         raise CommandError(
             Exit.BAD_FEATURE,
@@ -150,11 +153,12 @@ def access_from(shared: Mapping[str, Any]) -> Access:
     for endpoint in access.endpoints:
         target_of(endpoint, has_certificates=False)  # A wrong one is named even if unused.
     scheme = "" if shared["insecure_transport"] else "https://"
+    keepalive_s = max(shared["keepalive_time"], _KEEPALIVE_S_MIN), shared["keepalive_timeout"]
     return attrs.evolve(
         access,
         endpoints=tuple(each if "://" in each else scheme + each for each in access.endpoints),
         dial_timeout_s=shared["dial_timeout"],
-        keepalive_s=(max(shared["keepalive_time"], _KEEPALIVE_S_MIN), shared["keepalive_timeout"]),
+        keepalive_s=keepalive_s if pings else None,
     )
 
 
@@ -186,9 +190,16 @@ def range_of(words: tuple[str, ...], *, prefix: bool, from_key: bool) -> tuple[b
     return key, os.fsencode(words[1]) if len(words) == 2 else b""
 
 
+def int64(text: str) -> int:
+    """Return a revision or a limit. Raises ValueError."""
+    if not re.fullmatch(r"[+-]?[0-9]{1,19}", text) or int(text) not in _INT64:
+        raise ValueError(f'"{text}" is not a whole number of 64 bits')
+    return int(text)
+
+
 def lease_of(text: str) -> int:
     """Return the ID of --lease. Raises click.UsageError."""
-    if not re.fullmatch(r"[+-]?[0-9a-fA-F]+", text) or not -(1 << 63) <= int(text, 16) < 1 << 63:
+    if not re.fullmatch(r"[+-]?[0-9a-fA-F]+", text) or int(text, 16) not in _INT64:
         raise click.UsageError(
             f'--lease cannot be "{text}": write the ID in hexadecimal, such as 694d77aa9e38260f'
         )

@@ -59,7 +59,7 @@ class Watch:
         create.start_revision = self._next
         # Progress moves `_next` while the keys are quiet, out of the reach of compactions.
         create.progress_notify = True
-        is_created, reason = False, f"{member.endpoint} ended the stream"
+        is_created, reason = False, "the stream ended"
         try:
             for response in member.watch(pb.WatchRequest(create_request=create)):
                 if response.created and not response.canceled:
@@ -70,8 +70,8 @@ class Watch:
         except CallError as fault:
             if not (is_created and may_succeed_elsewhere(fault)):
                 raise
-            reason = str(fault)
-        self._note(f"connection lost, trying again: {reason}")
+            reason = fault.details
+        self._note(f"lost {member.endpoint}, trying again: {reason}")
 
     def _begin(self, member: Connection, header: pb.ResponseHeader) -> None:
         if self._newest:

@@ -102,7 +102,7 @@ def test_an_answer_that_is_an_error_is_not_asked_for_elsewhere(serve):
 def test_without_any_member_each_endpoint_is_named(tmp_path):
     urls = [f"unix://{tmp_path}/{name}" for name in "ab"]
     ended = call("get", "k", at(*urls), env={**PATIENT, "ETCDCTL_COMMAND_TIMEOUT": "1ms"})
-    assert (ended.code, [ended.err.count(f"{url}: UNAVAILABLE") for url in urls]) == (2, [1, 1])
+    assert (ended.code, [ended.err.count(f"{url}: UNAVAILABLE") for url in urls]) == (1, [1, 1])
     assert ended.err.endswith("or name one that runs with --endpoints.\n")
 
 

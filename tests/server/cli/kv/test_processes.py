@@ -42,8 +42,8 @@ def test_a_watch_prints_each_event_once_through_restarts_and_ends_on_ctrl_c(tmp_
             out = watch.stdout.fileno()
             assert read_until(out, b"0\n") == b"PUT\n\xff\n0\n"
             for end in (member.kill, member.stop):
-                watch.send_signal(signal.SIGSTOP)  # So that it misses the next changes.
                 end()
+                watch.send_signal(signal.SIGSTOP)  # So that it misses the next changes.
                 member.start()
                 call("del", at, b"\xff")
                 call("put", at, b"\xff", "1")
@@ -106,7 +106,7 @@ def test_tls_and_users_work_with_the_flags_of_etcdctl(tmp_path):
             call("get", "k", *known, "--user=root:wrong"),
         ]
     assert [(each.code, each.err.rpartition("; ")[2].partition(".")[0]) for each in refused] == [
-        (2, "if the member requires a client certificate, give --cert and --key"),
+        (1, "if the member requires a client certificate, give --cert and --key"),
         (1, "give --user, or a client certificate that names a user"),
         (5, "give --user, or a client certificate that names a user"),
         (2, "check --user and --password"),
