@@ -5,7 +5,6 @@ has a limit, and the test that starts a process ends it.
 """
 
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -18,6 +17,7 @@ from pathlib import Path
 
 from jepsen.environment.ports import free_ports
 from net.transport.boundary import LOG_LINE
+from tests.support import forking
 
 CHECKOUT = Path(__file__).parents[2]
 READY_S = 60.0
@@ -42,7 +42,7 @@ class Member:
         """Whose build its next start runs: this one's, or that of another checkout."""
         self._command = list(command)
         self._checked_bytes = 0
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: forking.Process | None = None
 
     @property
     def endpoint(self) -> str:
@@ -64,14 +64,7 @@ class Member:
         assert self._process is None, f"{self.name} runs already"
         self.log.parent.mkdir(parents=True, exist_ok=True)
         with self.log.open("ab") as log:
-            self._process = subprocess.Popen(
-                [*self._command, *flags],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                cwd=self.checkout,
-                env={**os.environ, "PYTHONPATH": str(self.checkout)},
-            )
+            self._process = forking.start([*self._command, *flags], self.checkout, log)
         if wait:
             self.wait_ready()
 

@@ -41,11 +41,12 @@ class Source:
 @cache
 def sources(only: str | None = None) -> tuple[Source, ...]:
     """Return every hand-written module of all floors or one, in order of path."""
+    if only is None:
+        return tuple(source for floor in FLOORS for source in sources(floor))
     found: list[Source] = []
-    for floor in FLOORS if only is None else (only,):
-        for file in sorted((CHECKOUT / floor).rglob("*.py")):
-            path = file.relative_to(CHECKOUT).as_posix()
-            if not path.startswith(GENERATED):
-                text = file.read_text(encoding="utf-8")
-                found.append(Source(path, text, ast.parse(text, path)))
+    for file in sorted((CHECKOUT / only).rglob("*.py")):
+        path = file.relative_to(CHECKOUT).as_posix()
+        if not path.startswith(GENERATED):
+            text = file.read_text(encoding="utf-8")
+            found.append(Source(path, text, ast.parse(text, path)))
     return tuple(found)
