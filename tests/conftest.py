@@ -25,8 +25,9 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     return 0 if config.option.file_or_dir else min(4, len(os.sched_getaffinity(0)))
 
 
-def pytest_collection_finish() -> None:
-    """Keep the collected tests out of garbage collections, of which simulations cause many."""
+@pytest.fixture(scope="module", autouse=True)
+def _frozen_heap() -> None:
+    """Keep older objects out of garbage collections, of which simulations cause many."""
     gc.collect()
     gc.freeze()
 

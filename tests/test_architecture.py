@@ -136,7 +136,7 @@ def test_no_modules_import_each_other() -> None:
             f"{node.module}.{alias.name}"
             if f"{node.module}.{alias.name}" in modules
             else node.module
-            for node in ast.walk(source.tree)
+            for node in source.nodes
             if isinstance(node, ast.ImportFrom) and node.module
             for alias in node.names
         }
@@ -252,7 +252,7 @@ def test_no_file_is_named_after_nothing() -> None:
 def nodes(kind: type[N], floor: str | None = None) -> Iterator[tuple[str, N]]:
     """Yield every node of a kind with its place, in all floors or one."""
     for source in sources(floor):
-        for node in ast.walk(source.tree):
+        for node in source.nodes:
             if isinstance(node, kind):
                 yield f"{source.path}:{node.lineno}", node
 
@@ -278,7 +278,7 @@ def called(floor: str) -> set[str]:
 def imported(source: Source) -> set[str]:
     """Return the modules that a file imports, wherever in it."""
     found: set[str] = set()
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         if isinstance(node, ast.Import):
             found |= {alias.name for alias in node.names}
         elif isinstance(node, ast.ImportFrom) and node.module:

@@ -85,7 +85,7 @@ def test_a_function_on_the_map_is_there() -> None:
     known = {
         f"{kind.name}.{function.name}"
         for source in sources()
-        for kind in ast.walk(source.tree)
+        for kind in source.nodes
         if isinstance(kind, ast.ClassDef)
         for function in kind.body
         if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef)

@@ -35,7 +35,7 @@ def texts() -> Iterator[tuple[str, str]]:
     """Yield (path, string) for every string of the product; the parts of an f-string as one."""
     for source in sources():
         within: set[int] = set()
-        for node in ast.walk(source.tree):
+        for node in source.nodes:
             if isinstance(node, ast.JoinedStr):
                 within |= {id(part) for part in node.values}
                 parts = [part.value for part in node.values if isinstance(part, ast.Constant)]

@@ -18,6 +18,8 @@ from tests.attack.bystander import Bystander, attacking, side_by_side
 from tests.attack.flood import KINDS
 from tests.support.members import Member, running, trine
 
+pytestmark = pytest.mark.full
+
 GETS = 100
 WINDOWS = 5
 SLACK_MS = 2

@@ -40,27 +40,32 @@ def ask(generator: Generator, port: int, **options: object) -> tuple[int, float]
     return sample.errors, sample["requests"]
 
 
+@pytest.mark.full
 def test_right_answers_are_counted_as_requests(generator: Generator, port: int) -> None:
     errors, requests = ask(generator, port)
     assert errors == 0
     assert requests > 1000
 
 
+@pytest.mark.full
 def test_an_answer_of_another_size_is_an_error_each(generator: Generator, port: int) -> None:
     with pytest.raises(GeneratorFailed, match="10000 failed requests: range: another value"):
         ask(generator, port, value=2048)
 
 
+@pytest.mark.full
 def test_a_put_answered_like_a_range_is_not_believed(generator: Generator, port: int) -> None:
     with pytest.raises(GeneratorFailed, match="put: revision did not move"):
         generator.run("put", port=port, seconds=5)
 
 
+@pytest.mark.full
 def test_a_port_without_a_server_is_fatal(generator: Generator) -> None:
     with pytest.raises(GeneratorFailed, match="connect"):
         generator.run("range", port=free_ports(1)[0], seconds=0.1)
 
 
+@pytest.mark.full
 def test_an_unknown_option_is_fatal(generator: Generator, port: int) -> None:
     with pytest.raises(GeneratorFailed, match="--colour"):
         generator.run("range", port=port, colour="red")

@@ -104,6 +104,7 @@ def server(request: pytest.FixtureRequest) -> Iterator[StrictServer]:
     one.listener.close()
 
 
+@pytest.mark.full
 def test_every_request_passes_under_any_table_and_window(server: StrictServer) -> None:
     sample = Generator().run(
         "preload", port=server.port, keys=60, value=2048, connections=1, streams=8

@@ -13,6 +13,7 @@ def test_a_full_disk_does_not_end_a_member(seed: int) -> None:
     full_run(seed)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", [1, 3, 4, 6, 17, 21, 32, 100, 294, 20061, 20142, 20240])
 def test_an_error_of_the_disk_is_reported_as_one(seed: int) -> None:
     """SQLite's errors were passed on unchanged, or made a store look unfinished."""

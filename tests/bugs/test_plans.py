@@ -53,6 +53,8 @@ import pytest
 from sim.batches.trial import attempt
 from sim.generation.plan_file import read_plan
 
+pytestmark = pytest.mark.full
+
 PLANS = sorted((Path(__file__).parent / "plans").glob("*.jsonl"))
 
 

@@ -17,6 +17,7 @@ def found(plan: str) -> tuple[Found, ...]:
     return attempt(read_plan(path), tier=2).found
 
 
+@pytest.mark.full
 def test_a_store_that_ends_in_half_a_page_counts_as_damaged() -> None:
     """SQLite reads half a page as if zeros followed it, and half a page has no checksum."""
     options = {"members": 3, "engine": "perfect", "operations": 500, "value_bytes": 10}
@@ -75,6 +76,7 @@ def test_the_leader_appends_no_removal_that_the_remaining_members_cannot_commit(
     assert not attempt(plan, tier=2).found
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "plan",
     [

@@ -17,6 +17,8 @@ from sim.histories.ops import Put, PutDone, Range, RangeDone
 from tests.cluster.judging import judged, lost, told_by_member, wrote
 from tests.cluster.trial import ASKS_S, Trial, under_load
 
+pytestmark = pytest.mark.full
+
 READS_MAX = 2000
 
 

@@ -22,6 +22,8 @@ from tests.differential.trace import Outcome, Refused, Seen, Trace, first_differ
 from tests.differential.trine import TrineOracle
 from tests.support.wire_world import WireWorld
 
+pytestmark = pytest.mark.full
+
 CHANCE = st.randoms(use_true_random=False)
 LEASE_ID = st.sampled_from(LEASE_IDS)
 STREAM = st.integers(0, 1)

@@ -92,6 +92,7 @@ def flipped_journals(seeds: range) -> list[str]:
     return told
 
 
+@pytest.mark.full
 def test_a_flipped_bit_in_the_journal_loses_nothing_silently() -> None:
     told = flipped_journals(range(60))
     assert told.count("refused") > 20
@@ -193,11 +194,13 @@ def stop_abruptly(member: Opened, tmp_path: Path) -> None:
     (tmp_path / "copy").rename(tmp_path / "whole")
 
 
+@pytest.mark.full
 def test_a_flipped_bit_in_the_store_is_found(tmp_path: Path) -> None:
     refused, _ = flipped_stores(tmp_path, Random(1), 40, stop_cleanly, "state-1.db")
     assert refused > 20
 
 
+@pytest.mark.full
 def test_a_flipped_bit_in_the_stores_log_costs_nothing(tmp_path: Path) -> None:
     _, started = flipped_stores(tmp_path, Random(2), 30, stop_abruptly, "state-1.db-wal")
     assert started > 0

@@ -13,6 +13,8 @@ from sim.environment.single_member import SimMember
 from tests.crash.workload import ALL, Wish
 from tests.crash.world import DISK_ERRORS, Broken, Counts, World
 
+pytestmark = pytest.mark.full
+
 FULL_LINE = "the disk is full: writes are refused"
 
 

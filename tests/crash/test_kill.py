@@ -13,6 +13,8 @@ from jepsen.environment.ports import free_ports
 from tests.crash.killing import Load, Lost, Promises, life, verify
 from tests.support.members import Member, NotReadyError, running, trine
 
+pytestmark = pytest.mark.full
+
 KILLS_PER_DIRECTORY = 25
 LIVES_MAX = 200
 IO_ERROR = (

@@ -10,6 +10,8 @@ from sim.environment.disk import DiskFaults
 from tests.crash.planted import Plant, answers_before_sync, drops_early, switches_early
 from tests.crash.world import Broken, Counts, World
 
+pytestmark = pytest.mark.full
+
 LIVES = 4
 
 

@@ -8,6 +8,7 @@ from contextlib import suppress
 from random import Random
 
 import apsw
+import pytest
 
 from core.model.answers import PutAnswer
 from core.model.operations import Put
@@ -20,6 +21,8 @@ from sim.environment.platter import Survival
 from sim.environment.single_member import DATA, IDENTITY, Log, Shape, SimMember
 from sim.environment.vfs import SimVfs
 from tests.support.stores import History, new_store
+
+pytestmark = pytest.mark.full
 
 ENDS = (PowerLost, OSError, apsw.Error, StoreError, JournalFailed)
 KEYS = 30

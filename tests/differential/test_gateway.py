@@ -13,6 +13,8 @@ import pytest
 from tests.differential import peers
 from tests.differential.gateway import ANSWERS, answers
 
+pytestmark = pytest.mark.full
+
 
 def test_trine_answers_as_etcd_did(tmp_path: Path) -> None:
     with peers.trine(tmp_path) as endpoint:

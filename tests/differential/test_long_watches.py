@@ -13,6 +13,8 @@ from tests.differential.play import Start, played_on_oracle
 from tests.differential.players import EndpointPlayer
 from tests.differential.trace import first_difference
 
+pytestmark = pytest.mark.full
+
 NAMES = ("etcd", "trine")
 
 

@@ -7,6 +7,7 @@ from tests.differential.play import Recording, Start, report, shrunk_report
 NAMES = ("oracle", "etcd")
 
 
+@pytest.mark.full
 def test_the_oracle_answers_as_etcd_does(
     recording: Recording, start_etcd: Start, shrink: bool
 ) -> None:

@@ -42,6 +42,7 @@ def recording_of_trine(start_trine: Start, sequence_seed: int, sequence_size: in
     return recorded(start_trine, trine.DIALECT, seed=sequence_seed, size=sequence_size)
 
 
+@pytest.mark.full
 def test_trine_answers_as_the_oracle_does(
     recording_of_trine: Recording, start_trine: Start, shrink: bool
 ) -> None:
@@ -61,6 +62,7 @@ def test_the_sequence_for_trine_meets_everything_often(recording_of_trine: Recor
     assert recording_of_trine.statistics.historical_share >= 0.3
 
 
+@pytest.mark.full
 @pytest.mark.skipif("TRINE_ENDPOINT" in os.environ, reason="needs a second empty store")
 def test_trine_answers_as_etcd_does(recording: Recording, start_trine: Start) -> None:
     """Trine may differ from etcd where the model of Trine differs from the model of etcd."""

@@ -125,6 +125,7 @@ def test_nothing_is_left_to_clean_up(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert trine("jepsen", "cleanup") == Told(0, "nothing was left behind\n", "")
 
 
+@pytest.mark.full
 def test_a_running_cluster_is_judged_once_while_it_is_empty(tmp_path: Path) -> None:
     with running(trine_member(tmp_path / "m")) as other:
         words = (f"--server=endpoints:{other.endpoint}", "--time=5", f"--out={tmp_path / 'out'}")

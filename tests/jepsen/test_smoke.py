@@ -30,6 +30,7 @@ def results(out: Path) -> Any:
     return json.loads((out / "results.json").read_text())
 
 
+@pytest.mark.full
 def test_three_members_pass_while_they_are_killed_and_cut_apart(tmp_path: Path) -> None:
     words = ("--workload=register,watch", "--nemesis=kill,partition", "--time=12", "--seed=5")
     command = [*TRINE, "run", *words, *LINKS, f"--out={tmp_path}"]
@@ -77,6 +78,7 @@ def left_of(name: str, out: Path) -> list[str]:
     return found
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGINT])
 def test_an_interrupted_run_removes_everything_that_it_made(
     tmp_path: Path, how: signal.Signals
@@ -94,6 +96,7 @@ def test_an_interrupted_run_removes_everything_that_it_made(
     assert left_of(name, out) == []
 
 
+@pytest.mark.full
 def test_what_a_killed_run_left_is_cleaned_up(tmp_path: Path) -> None:
     out = tmp_path / "run"
     run, name = begun(out)

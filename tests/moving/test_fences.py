@@ -47,6 +47,7 @@ def fenced(kind: str, unit: Path, source: Member) -> tuple[str, str]:
     return f"--fence={kind}:{name}", f"--source-data={source.directory}"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", ["unit", "manifest"])
 def test_the_last_writes_come_from_the_files_of_the_stopped_source(
     kind: str, source: Member, unit: Path, tmp_path: Path
@@ -62,6 +63,7 @@ def test_the_last_writes_come_from_the_files_of_the_stopped_source(
         assert_same(source, new)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("kind", "is_enabled"), [("unit", 1), ("unit", 0), ("manifest", 1)])
 def test_abort_leaves_the_service_as_it_was(
     kind: str, is_enabled: int, source: Member, unit: Path, tmp_path: Path
@@ -83,6 +85,7 @@ def test_abort_leaves_the_service_as_it_was(
     assert [each.name for each in data.iterdir()] == ["LOCK"]
 
 
+@pytest.mark.full
 def test_a_unit_that_does_not_run_the_source_is_started_again(
     source: Member, unit: Path, tmp_path: Path
 ) -> None:
@@ -149,6 +152,7 @@ def overtake_unseen(source: Member) -> None:
         overtake(hidden.endpoint)
 
 
+@pytest.mark.full
 def test_a_move_begins_again_when_the_source_has_compacted_past_it(
     source: Member, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -163,6 +167,7 @@ def test_a_move_begins_again_when_the_source_has_compacted_past_it(
         assert_same(source, new)
 
 
+@pytest.mark.full
 def test_files_that_were_compacted_past_the_move_are_copied_whole(
     source: Member, unit: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -117,6 +117,7 @@ def checkout(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.full
 def test_a_tested_line_is_guarded_and_another_is_not(checkout: Path) -> None:
     changes = {c.kind: c for c in changes_of("core/steps.py", STEPS.encode(), {})}
     with Bench(checkout) as bench:
@@ -130,6 +131,7 @@ def test_a_tested_line_is_guarded_and_another_is_not(checkout: Path) -> None:
     }
 
 
+@pytest.mark.full
 def test_a_test_that_always_fails_finds_nothing(checkout: Path) -> None:
     (checkout / "tests/core/test_steps.py").write_text("def test_it():\n    assert 0\n")
     change = changes_of("core/steps.py", STEPS.encode(), {})[0]
@@ -137,6 +139,7 @@ def test_a_test_that_always_fails_finds_nothing(checkout: Path) -> None:
         bench.test(change, 10.0)
 
 
+@pytest.mark.full
 def test_the_simulator_finds_a_transaction_that_takes_the_wrong_branch() -> None:
     changes = all_changes(["core/apply/txn.py"])
     change = next(c for c in changes if c.kind == "extreme" and "all(" in c.diff)
@@ -188,6 +191,7 @@ def test_results_are_kept_and_survivors_listed(tmp_path: Path) -> None:
     )]  # fmt: skip
 
 
+@pytest.mark.full
 def test_equivalent_changes_have_reasons_and_exist() -> None:
     equivalent = tomllib.loads(EQUIVALENT.read_text(encoding="utf-8"))
     assert set(equivalent) - {change.name for change in all_changes(modules())} == set()

@@ -4,6 +4,8 @@ import pytest
 
 from sim.batches.trial import attempt, batch_plan
 
+pytestmark = pytest.mark.full
+
 SHORT = {"engine": "raft", "members": 3, "duration_ms": 4_000}
 
 

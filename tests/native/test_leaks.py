@@ -11,6 +11,8 @@ from net.pb import rpc_pb2 as pb
 from tests.native.allocations import usual_frames
 from tests.support.grpc_world import KV, GrpcWorld
 
+pytestmark = pytest.mark.full
+
 FRAMES = usual_frames(101, 34)
 
 

@@ -70,6 +70,7 @@ def test_a_new_tuple_is_found_in_a_set() -> None:
     assert twins.functions()["new"].native(Put, tuple(put)) in {put}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(12))
 def test_a_port_does_the_same_for_any_traffic(seed) -> None:
     assert not difference(seed)
@@ -113,6 +114,7 @@ def test_a_failed_allocation_is_a_memory_error() -> None:
     assert [name for name, count in failures.items() if not 0 < count < 100] == []
 
 
+@pytest.mark.full
 def test_sanitizers_find_nothing() -> None:
     done = sanitized(["--start", "100", "--seeds", "8"], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -1,6 +1,10 @@
 """Shortened alert rules differ from the original ones in their durations only."""
 
+import pytest
+
 from tests.outside.alerts import hurried
+
+pytestmark = pytest.mark.full
 
 
 def test_a_minute_becomes_two_seconds_and_thresholds_stay() -> None:

@@ -17,6 +17,8 @@ from jepsen.environment.ports import free_ports
 from tests.support.members import CHECKOUT, Member
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.full
+
 PAGE = (CHECKOUT / "docs" / "CLUSTERS.md").read_text(encoding="utf-8")
 SECTION = PAGE.partition("## Certificates")[2].partition("\n## ")[0]
 MAKE, MAKE_PAIR = re.findall(r"```bash\n(.*?)```", SECTION, re.DOTALL)

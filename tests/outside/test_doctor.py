@@ -23,6 +23,8 @@ from tests.support.examined import PATIENT, doctor, fetched, overgrow, problems
 from tests.support.token_clusters import Machine
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.full
+
 
 class Alone:
     """A single member with a metrics listener."""

@@ -18,6 +18,8 @@ from net.journal.reserve import RESERVE_BYTES
 from tests.outside.test_full_disk import Client, size_bytes
 from tests.support.members import running, trine
 
+pytestmark = pytest.mark.full
+
 
 def run(*command: str | Path) -> None:
     """Run a command that needs root or an optional tool; skip the test if it fails."""

@@ -17,6 +17,8 @@ from net.journal.reserve import RESERVE_BYTES
 from net.pb import rpc_pb2 as pb, rpc_pb2_grpc
 from tests.support.members import Member, running, trine
 
+pytestmark = pytest.mark.full
+
 VALUE_BYTES = 500_000
 PUTS_MAX = 2000
 EVERYTHING = {"key": b"\x00", "range_end": b"\x00"}

@@ -20,6 +20,8 @@ import pytest
 from jepsen.environment.ports import free_ports
 from tests.support.members import Member, running, trine
 
+pytestmark = pytest.mark.full
+
 
 def coded(text: str) -> str:
     return b64encode(text.encode()).decode()

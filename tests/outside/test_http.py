@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.members import Member, running, trine
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Generator[Member]:

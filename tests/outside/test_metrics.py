@@ -5,9 +5,12 @@ from contextlib import suppress
 from pathlib import Path
 
 import grpc
+import pytest
 
 from net.pb import rpc_pb2 as pb, rpc_pb2_grpc
 from tests.support.members import Member, running, trine
+
+pytestmark = pytest.mark.full
 
 COUNTED = {
     "etcd_debugging_lease_granted_total": 2,

@@ -12,6 +12,8 @@ import pytest
 
 from tests.support.members import CHECKOUT, Member, running, trine
 
+pytestmark = pytest.mark.full
+
 
 @contextmanager
 def umask(mask: int) -> Generator[None]:

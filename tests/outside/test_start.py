@@ -7,6 +7,8 @@ import pytest
 from jepsen.environment.ports import free_ports
 from tests.support.members import Member, running, trine
 
+pytestmark = pytest.mark.full
+
 
 def refusal(member: Member, *flags: str) -> tuple[int, str]:
     """Start a member that cannot start; return its exit code and output."""

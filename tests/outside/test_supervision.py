@@ -17,6 +17,8 @@ from tests.support.clusters import Cluster
 from tests.support.members import CHECKOUT, Member, running, trine
 from tests.support.waiting import PATIENCE_S, until
 
+pytestmark = pytest.mark.full
+
 READY = "ready to serve client requests"
 
 

@@ -16,6 +16,8 @@ from tests.support.certificates import Authority, client_context
 from tests.support.members import Member, running
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.full
+
 CLOSED = (ssl.SSLError, ConnectionError, http.client.HTTPException)
 
 

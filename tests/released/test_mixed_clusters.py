@@ -23,6 +23,8 @@ from tests.support.command import trine
 from tests.support.members import CHECKOUT, Member
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.full
+
 TODAY = CHECKOUT
 JEPSEN = (sys.executable, "-m", "server.main", "jepsen", "run")
 PATIENCE_S = 900

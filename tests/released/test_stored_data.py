@@ -48,6 +48,7 @@ def laid_down(kind: Kind, directory: Path, data: Path = DATA) -> Path:
     return directory
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
 def test_data_of_the_released_build_open_whole_at_the_first_start_and_the_next(
     kind: Kind, tmp_path: Path
@@ -68,6 +69,7 @@ def test_trine_check_finds_no_damage_in_data_of_the_released_build(
         assert told.code == 0, told.out + told.err
 
 
+@pytest.mark.full
 def test_a_snapshot_of_the_released_build_begins_a_member(tmp_path: Path) -> None:
     unpack(DATA / "snapshot.tar.xz", tmp_path)
     (name,) = STOPPED.members
@@ -76,6 +78,7 @@ def test_a_snapshot_of_the_released_build_begins_a_member(tmp_path: Path) -> Non
     assert opened(STOPPED, tmp_path, CHECKOUT) == expected(DATA, SNAPSHOT)
 
 
+@pytest.mark.full
 def test_a_journal_that_lost_its_last_write_is_told_apart(tmp_path: Path) -> None:
     directory = laid_down(BEHIND, tmp_path)
     journal = max((directory / "default" / "journal").glob("*.seg"), key=used_bytes)

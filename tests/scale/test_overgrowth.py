@@ -132,6 +132,7 @@ def overgrow(member: Member, *, updates: int, compact_every: int, look_every: in
     return sizes
 
 
+@pytest.mark.full
 def test_operators_queries_stay_calm_while_a_store_is_written(member: Member) -> None:
     sizes = overgrow(member, updates=20_000, compact_every=10_000, look_every=10_000)
     assert max(sizes) < 64 << 20

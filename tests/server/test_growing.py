@@ -5,11 +5,15 @@ pytest tests/server/test_growing.py        some 15 s; no etcdctl is needed
 
 from pathlib import Path
 
+import pytest
+
 from jepsen.environment.ports import free_ports
 from tests.support.certificates import Authority, Files
 from tests.support.command import Told, trine as command
 from tests.support.members import Member, trine
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.full
 
 
 def certified(files: Files, authority: Authority) -> tuple[str, ...]:

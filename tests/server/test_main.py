@@ -15,6 +15,7 @@ from tests.support.command import Told, trine
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("library", ["grpc", "yaml"])
 def test_a_member_starts_without_the_libraries_of_clients_and_files(library: str) -> None:
     """The client library takes longer to load than everything that a member needs."""

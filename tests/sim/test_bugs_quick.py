@@ -22,6 +22,7 @@ from sim.planted.bug import Bug
 from sim.planted.classes import BY_HAND, unearned
 
 
+@pytest.mark.full
 def test_every_planted_bug_is_caught_by_its_named_check() -> None:
     said: list[str] = []
     worth = run_gate((), quick=True, jobs=len(os.sched_getaffinity(0)), say=said.append)
@@ -45,6 +46,7 @@ def test_every_class_that_no_bug_earns_is_earned_by_a_history_by_hand() -> None:
     assert [klass for klass in BY_HAND if f'"{klass}"' not in told] == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", BUGS)
 def test_a_bug_is_gone_when_its_context_ends(name: str) -> None:
     twins.functions()  # The first bug of the native module would load it.

@@ -116,6 +116,7 @@ def test_a_planted_bug_brings_the_options_that_make_it_likely() -> None:
     assert plan.options.bug == "leader_reads_alone"
 
 
+@pytest.mark.full
 def test_every_directed_plan_is_a_plan_that_can_be_saved(tmp_path: Path) -> None:
     for name in BUGS:
         file = tmp_path / f"{name}.jsonl"
@@ -173,6 +174,7 @@ def test_replaying_shows_the_trace_whole_or_around_a_second(failing: Path) -> No
     assert " turn " in around
 
 
+@pytest.mark.full
 def test_a_clean_seed_replays_to_the_same_digest() -> None:
     once, again = (trine_sim("replay", "3", "--workload", "register") for _ in range(2))
     assert once == again

@@ -9,6 +9,7 @@ from sim.planted.bug import LEADER_MS, ask, script
 from sim.runs.run import run
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("members", [1, 3, 5, 7])
 def test_clients_of_the_engine_get_what_was_promised(members: int) -> None:
     given = {"engine": "raft", "members": members, "workload": "register", "duration_ms": 15_000}
@@ -31,6 +32,7 @@ def test_whole_members_run_on_the_engine() -> None:
     assert trial.run.marks["election"] >= 1
 
 
+@pytest.mark.full
 def test_all_members_of_a_cluster_can_be_replaced_one_by_one() -> None:
     """Three machines join and three leave; all data is still there afterwards."""
     items = [ask(500 + 20 * n, Put("k", str(n)), client=n % 4, member=n % 3) for n in range(900)]

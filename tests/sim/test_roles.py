@@ -29,6 +29,7 @@ def a_voter_is_lost(*, tier: int, survival: str, domains: int) -> Run:
     return run(plan, tier=tier)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("tier", [1, 2])
 @pytest.mark.parametrize(("survival", "domains"), [("none", 1), ("all", 3)])
 def test_a_lost_voter_is_replaced_while_clients_go_on(

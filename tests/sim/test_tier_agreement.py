@@ -275,11 +275,13 @@ def disagreements(every: Sequence[Compared]) -> list[str]:
 # ---- tests
 
 
+@pytest.mark.full
 def test_bugs_of_every_check_are_judged_the_same_in_both_tiers(tmp_path: Path) -> None:
     plans = [planted_plan(name, number) for name in QUICK_BUGS for number in (0, 1)]
     assert disagreements(compared(plans, tmp_path, jobs=1)) == []
 
 
+@pytest.mark.full
 def test_plans_without_a_bug_are_clean_in_both_tiers(tmp_path: Path) -> None:
     plans = [clean_plan(seed) for seed in range(FIRST_SEED, FIRST_SEED + 4)]
     every = compared(plans, tmp_path, jobs=1)

@@ -4,7 +4,7 @@ Each file is read once; generated files are left out.
 """
 
 import ast
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 
 from attrs import frozen
@@ -21,6 +21,11 @@ class Source:
     path: str
     text: str
     tree: ast.Module
+
+    @cached_property
+    def nodes(self) -> tuple[ast.AST, ...]:
+        """All nodes of its tree."""
+        return tuple(ast.walk(self.tree))
 
     @property
     def floor(self) -> str:

@@ -12,6 +12,7 @@ from tests.bugs.pysyncobj.stock import stock_world
 pytestmark = pytest.mark.filterwarnings("ignore:unclosed file:ResourceWarning")
 
 
+@pytest.mark.full
 def test_stock_never_catches_a_follower_up_whose_tail_differs(tmp_path: Path) -> None:
     with stock_world(tmp_path) as world:
         left = schedules.follower_with_another_tail(world)
@@ -22,6 +23,7 @@ def test_stock_never_catches_a_follower_up_whose_tail_differs(tmp_path: Path) ->
         assert "after" not in left
 
 
+@pytest.mark.full
 def test_the_engine_catches_a_follower_up_whose_tail_differs(make: Make) -> None:
     with engine_world(make=make) as world:
         left = schedules.follower_with_another_tail(world)

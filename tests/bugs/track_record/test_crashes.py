@@ -7,6 +7,8 @@ bug of that kind, which must be found.
 from collections.abc import Generator
 from contextlib import contextmanager
 
+import pytest
+
 from core.mvcc.loading import load as shipped_load
 from core.mvcc.state import State
 from net.store import store as stores
@@ -37,39 +39,46 @@ COMPACTED: tuple[Deed, ...] = (
 )
 
 
+@pytest.mark.full
 def test_an_acknowledged_write_survives_a_power_loss() -> None:
     """etcd #14370: a single member answered before its log was synced, and lost the write."""
     for life in lives(LOAD):
         life.run()
 
 
+@pytest.mark.full
 def test_an_answer_before_the_sync_would_be_seen() -> None:
     assert "lost: the log ends" in broken(LOAD, plant=answers_before_sync)
 
 
+@pytest.mark.full
 def test_rows_and_applied_index_are_written_in_one_transaction() -> None:
     """etcd #13766: a crash under load left the applied index ahead of the data."""
     for life in lives((*LOAD, *LOAD), stride=3):
         life.run()
 
 
+@pytest.mark.full
 def test_an_applied_index_ahead_of_its_rows_would_be_seen() -> None:
     with rows_follow_their_index():
         assert "state-1.db is inconsistent" in broken((*LOAD, *LOAD))
 
 
+@pytest.mark.full
 def test_a_crash_at_any_point_of_a_defragmentation_loses_no_revision() -> None:
     """etcd #14685: a crash during a defragmentation brought an old revision back."""
     for life in lives(DEFRAGMENTED, stride=2):
         life.run()
 
 
+@pytest.mark.full
 def test_a_store_that_is_switched_too_early_would_be_seen() -> None:
     # The number of an operation decides what survives it: each further put draws anew.
     tries = ((put("/z"),) * count + DEFRAGMENTED for count in range(1, 6))
     assert any(broken(deeds, plant=switches_early, survivals=("subset",)) for deeds in tries)
 
 
+@pytest.mark.full
 def test_a_compaction_never_moves_the_revision_back() -> None:
     """etcd #17780: a compaction deleted the newest rows, so that the revision went back."""
     for life in lives(COMPACTED):
@@ -81,6 +90,7 @@ def test_a_revision_that_is_counted_from_rows_would_be_seen() -> None:
         assert "its rows do not match the stored state hash" in broken(COMPACTED)
 
 
+@pytest.mark.full
 def test_a_crash_does_not_damage_pages_that_are_freed_and_reused() -> None:
     """etcd #20271: a crash left the store's list of free pages wrong, and the member panicked."""
     deeds: tuple[Deed, ...] = (

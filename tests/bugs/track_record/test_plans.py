@@ -12,6 +12,8 @@ from attrs import evolve
 from sim.batches.trial import attempt
 from sim.planted import BUGS
 
+pytestmark = pytest.mark.full
+
 LIKE: Mapping[str, str] = {
     "leader_trusts_its_last_round": "etcd #20418: a paused leader came back and answered a read",
     "leader_reads_alone": "go-dqlite #207: a deposed leader answered reads from what it had",

@@ -25,6 +25,7 @@ def contents(state) -> tuple:
     )
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("native", [False, True])
 @pytest.mark.parametrize("seed", range(6))
 def test_effects_and_state_are_those_of_single_commands(seed, native) -> None:

@@ -31,6 +31,7 @@ A = Member(1, "a", ("http://a:2380",), ("http://a:2379",))
 B = Member(2, "", ("http://b:2380",), (), MemberRole.STAND_BY)
 
 
+@pytest.mark.full
 @given(st.lists(members, unique_by=lambda each: each.id), st.sets(st.integers(1 << 64, 1 << 65)))
 def test_a_table_gives_back_exactly_its_members(table: list[Member], removed: set[int]) -> None:
     known = {each.id: each for each in table}

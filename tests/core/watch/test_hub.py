@@ -24,6 +24,7 @@ def live(seed: int, monkeypatch: Patch) -> None:
     life.run(STEPS)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("part", range(10))
 def test_every_watcher_is_told_everything_once_in_order(part: int, monkeypatch: Patch) -> None:
     for seed in range(part * 60, part * 60 + 60):

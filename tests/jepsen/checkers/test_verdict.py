@@ -24,6 +24,7 @@ def failures(judgement: Judgement) -> set[tuple[str, str]]:
     return {(row.workload, row.check) for row in judgement.rows if row.outcome == FAIL}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("workload", sorted(WORKLOADS.keys() - EXPECTED_TO_FAIL))
 def test_a_correct_store_passes_each_workload(workload: str) -> None:
     judgement = judged(workload)

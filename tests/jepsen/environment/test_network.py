@@ -37,6 +37,7 @@ def run(network: Network, number: int, script: str, *words: str) -> int:
     return subprocess.run(command, check=False, capture_output=True).returncode
 
 
+@pytest.mark.full
 @with_namespaces
 def test_machines_of_one_run_reach_only_each_other(make: Make) -> None:
     first, second = make(), make()

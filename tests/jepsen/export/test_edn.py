@@ -43,6 +43,7 @@ def test_text_that_the_writer_never_makes_is_refused(text: str) -> None:
         read(text)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("workload", ["register", "txn", "lease", "kube", "admin"])
 def test_all_calls_can_be_read_back(workload: str) -> None:
     load = Load(workload, duration_ms=5_000, rate=100)
@@ -50,6 +51,7 @@ def test_all_calls_can_be_read_back(workload: str) -> None:
     assert calls_of(lines_of(history)) == history.calls
 
 
+@pytest.mark.full
 def test_lines_are_numbered_in_order_of_time_and_faults_are_the_nemesis() -> None:
     history = evolve(simulated_run(Load("set", duration_ms=3_000)))
     history.faults = [Fault(1_000_000, "kill", (1,), True, "leader")]

@@ -8,6 +8,8 @@ import pytest
 
 from tests.jepsen.nemesis.effects import ABSENT, CHECKS
 
+pytestmark = pytest.mark.full
+
 CHECKOUT = Path(__file__).parents[3]
 PATIENCE_S = 600.0
 QUICK = {"pause", "partition"}

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from attrs import evolve
 
 from jepsen.checkers.verdict import judge
@@ -104,6 +105,7 @@ def test_a_failure_is_marked_in_the_picture(tmp_path: Path) -> None:
     assert shot.colours()[ERROR] > 1_000
 
 
+@pytest.mark.full
 def test_the_rate_has_a_column_a_second_and_the_faults_behind() -> None:
     history = with_faults(simulated_run(LOAD))
     drawing = plot(history, history.ended_us)

@@ -71,6 +71,7 @@ def test_bbolt_finds_no_fault_in_buckets_of_any_shape(
     assert told.returncode == 0, told.stderr
 
 
+@pytest.mark.full
 def test_a_damaged_file_gives_its_content_or_is_refused(tmp_path: Path) -> None:
     chance = Random(1)
     buckets: Buckets = {

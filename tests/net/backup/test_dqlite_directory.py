@@ -96,6 +96,7 @@ def test_an_unfinished_last_batch_is_left_out(node: Path) -> None:
         assert pages(node) == b"a"
 
 
+@pytest.mark.full
 def test_every_damaged_byte_and_every_cut_is_refused(node: Path) -> None:
     whole = snapshot(node, 1)
     for path in (whole, Path(f"{whole}.meta"), closed(node, 2, page(3, b"a"), page(3, b"b"))):

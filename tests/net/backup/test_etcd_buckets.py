@@ -64,6 +64,7 @@ def shown(state: State) -> list[object]:
     return [state.revision, state.compact_revision, listed, changes, leases, hashes]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(60))
 def test_a_store_comes_back_as_the_state_that_it_was(seed: int, tmp_path: Path) -> None:
     grown = GrownStore(str(tmp_path))

@@ -191,6 +191,7 @@ def test_a_lagging_member_installs_a_snapshot_as_its_next_generation(tmp_path: P
     assert os.listdir(lagging) == ["state-2.db"]
 
 
+@pytest.mark.full
 def test_backups_checkpoints_and_copies_run_beside_writes(tmp_path: Path) -> None:
     """Every copy made in a thread while batches are written is the state at its own index."""
     history = History()

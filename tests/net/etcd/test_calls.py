@@ -151,6 +151,7 @@ KINDS = (
 )
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.__name__)
 def test_a_request_is_freed_without_a_collector(
     world: GrpcWorld,
@@ -171,6 +172,7 @@ def test_a_request_is_freed_without_a_collector(
     assert client.connection.streams == {}
 
 
+@pytest.mark.full
 def test_a_thousand_requests_are_freed_without_a_collector(
     world: GrpcWorld, client: Client, no_collector: Callable[[], int]
 ) -> None:

@@ -216,6 +216,7 @@ OPERATIONS: st.SearchStrategy[Both] = st.recursive(
 )
 
 
+@pytest.mark.full
 @given(REVISION, st.booleans(), st.lists(OPERATIONS, max_size=4))
 def test_a_transaction(revision: int, succeeded: bool, ops: list[Both]) -> None:
     expected = pb.TxnResponse(

@@ -58,6 +58,7 @@ def judge_txn(message: bytes) -> bool:
     return True
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("key", KEYS[:4])
 @pytest.mark.parametrize("value", VALUES)
 def test_what_clients_of_kubernetes_send_is_read_by_hand(key: bytes, value: bytes) -> None:

@@ -63,6 +63,7 @@ def test_a_watch_that_is_not_read_holds_so_much_and_no_more(world: GrpcWorld) ->
     assert mods(slow, slow_stream)[-1] == 42
 
 
+@pytest.mark.full
 def test_a_connection_that_is_not_read_holds_so_much_and_no_more(world: GrpcWorld) -> None:
     slow = world.connect()
     request = pb.WatchCreateRequest(key=b"k", range_end=b"l")

@@ -367,6 +367,7 @@ def test_an_unknown_request_on_a_watch_is_ignored(world: GrpcWorld, client: Clie
     assert not client.streams[stream].is_over
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(4))
 def test_any_message_of_any_method_ends_no_member(
     world: GrpcWorld, client: Client, seed: int

@@ -70,6 +70,7 @@ def live(world: DriverWorld, chance: Random) -> None:
     assert not waiting, "a put was never answered"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(20))
 def test_nothing_is_answered_before_it_is_durable(seed: int, tmp_path: Path) -> None:
     world = DriverWorld(tmp_path).lead()

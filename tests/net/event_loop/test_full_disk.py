@@ -12,6 +12,8 @@ from core.model.operations import AlarmSet, Command, DeleteRange, Put
 from core.mvcc.state import State
 from tests.support.peer_world import PeerMember, PeerWorld
 
+pytestmark = pytest.mark.full
+
 VALUE = bytes(40_000)
 
 

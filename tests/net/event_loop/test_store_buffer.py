@@ -80,6 +80,7 @@ def assert_same(one: State, other: State) -> None:
     assert one.state_hash() == other.state_hash()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(40))
 def test_store_and_journal_make_the_state_at_any_moment(seed: int, tmp_path: Path) -> None:
     chance = Random(seed)

@@ -39,6 +39,7 @@ def test_a_text_is_refused_if_it_is_no_json(text: str) -> None:
     assert told
 
 
+@pytest.mark.full
 @given(st.recursive(st.none() | st.integers() | st.text(), lambda inner: st.lists(inner)))
 def test_a_cut_text_ends_unexpectedly(value: object) -> None:
     text = json.dumps([value])
@@ -46,6 +47,7 @@ def test_a_cut_text_ends_unexpectedly(value: object) -> None:
         assert fault_of(text[:end], 0) == "unexpected EOF"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "text",
     [

@@ -405,6 +405,7 @@ def test_late_frames_of_many_finished_streams_are_tolerated() -> None:
     assert peer.connection._out.lingering == {}
 
 
+@pytest.mark.full
 def test_lingering_streams_are_bounded() -> None:
     peer = Peer()
     for stream_id in range(3, 3 + 2 * (LINGERING_STREAMS_MAX + 50), 2):

@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 from random import Random
 
+import pytest
+
 from net.http2.connection import Connection
 from net.http2.limits import GRANTED_BYTES_MAX, PARTIAL_BYTES_MAX, Http2Settings
 from net.http2.stream import OVER, QUEUED, Stream
@@ -15,6 +17,8 @@ from net.http2.wire import Fault
 from tests.net.http2.test_split import answer
 from tests.support.http2_client import Peer, Recorder
 from tests.support.http2_storm import Storm
+
+pytestmark = pytest.mark.full
 
 FRAMES = int(os.environ.get("TRINE_FUZZ_FRAMES", "250000"))
 FRAMES_A_CONNECTION = 300

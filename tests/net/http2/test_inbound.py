@@ -273,6 +273,7 @@ def test_what_cannot_be_inflated_fails(
     assert text in found[1]
 
 
+@pytest.mark.full
 def test_a_gzip_bomb_is_not_inflated_beyond_the_limit() -> None:
     peer = Peer()
     bomb = gzip.compress(b"\0" * 500_000_000, 9)

@@ -6,6 +6,8 @@ more than every client does, it keeps its full share of each turn.
 
 from __future__ import annotations
 
+import pytest
+
 from net.http2.limits import (
     BUSY_WORK,
     SLOW_MS,
@@ -53,6 +55,7 @@ def hears_events(peer: Peer) -> bool:
     return {DATA, PING} <= {seen.kind for seen in peer.hear()}
 
 
+@pytest.mark.full
 def test_each_waiting_call_may_send_a_small_window_update() -> None:
     """gRPC's C core sends such a WINDOW_UPDATE for every call that it begins."""
     peer = with_a_watch()
@@ -61,6 +64,7 @@ def test_each_waiting_call_may_send_a_small_window_update() -> None:
     assert (hears_events(peer), peer.turns(LATER)) == (True, FULL_SPEED)
 
 
+@pytest.mark.full
 def test_a_client_may_reset_every_call_whose_deadline_has_passed() -> None:
     """The client cancels them at the moment when the server ends them."""
     peer = with_a_watch()
@@ -72,6 +76,7 @@ def test_a_client_may_reset_every_call_whose_deadline_has_passed() -> None:
     assert (hears_events(peer), peer.turns(LATER)) == (True, FULL_SPEED)
 
 
+@pytest.mark.full
 def test_calls_that_are_cancelled_at_once_slow_the_connection_down_for_a_moment() -> None:
     peer = with_a_watch()
     peer.say(*map(unary, IDS))
@@ -82,6 +87,7 @@ def test_calls_that_are_cancelled_at_once_slow_the_connection_down_for_a_moment(
     assert len(peer.connection.streams) == 1 + 100
 
 
+@pytest.mark.full
 def test_calls_above_the_limit_of_streams_are_refused_and_the_others_go_on() -> None:
     """A client may open thousands before it has read the server's SETTINGS."""
     peer = with_a_watch(streams_max=100)

@@ -31,6 +31,7 @@ def stored(disk: SimDisk) -> bytes:
     return b"".join(map(disk.image, disk.paths()))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("first_seed", range(0, 300, 100))
 def test_no_crash_changes_the_log_or_leaves_plain_text_or_an_old_key(first_seed: int) -> None:
     for seed in range(first_seed, first_seed + 100):

@@ -34,6 +34,7 @@ def live_at_every_operation(life: Life) -> int:
     raise AssertionError
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("directories", DIRECTORIES)
 @pytest.mark.parametrize("survival", SURVIVALS)
@@ -43,6 +44,7 @@ def test_nothing_synced_is_lost_at_any_power_loss(
     assert live_at_every_operation(Life(seed, 0, survival, directories)) > 20
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("directories", DIRECTORIES)
 @pytest.mark.parametrize("survival", SURVIVALS)
 def test_nothing_synced_is_lost_when_syncs_fail_between_power_losses(
@@ -52,6 +54,7 @@ def test_nothing_synced_is_lost_when_syncs_fail_between_power_losses(
         Life(seed, seed + 5, survival, directories, sync_error=0.05).run()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("directories", DIRECTORIES)
 @pytest.mark.parametrize("survival", SURVIVALS)
 def test_nothing_synced_is_lost_on_a_disk_that_fills_up(

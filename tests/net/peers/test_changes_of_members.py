@@ -132,6 +132,7 @@ def test_a_leader_that_is_removed_leaves_the_others_one(world: PeerWorld) -> Non
     world.close()
 
 
+@pytest.mark.full
 def test_a_lost_voter_is_replaced_and_what_comes_back_stands_by(tmp_path: Path) -> None:
     world = PeerWorld(tmp_path, 3, voters_wanted=3)
     leader = world.leader()

@@ -70,6 +70,7 @@ def world(tmp_path: Path) -> PeerWorld:
     return world
 
 
+@pytest.mark.full
 def test_garbage_of_a_member_changes_nothing(world: PeerWorld) -> None:
     leader = world.leader()
     bad = next(each for each in world.wholes if each != leader.id)
@@ -98,6 +99,7 @@ def test_what_the_engine_refuses_is_counted_and_told_once_in_a_while(world: Peer
     world.close()
 
 
+@pytest.mark.full
 def test_what_a_member_says_of_snapshots_that_are_not_sent_changes_nothing(
     world: PeerWorld,
 ) -> None:
@@ -127,6 +129,7 @@ def test_what_a_member_says_of_snapshots_that_are_not_sent_changes_nothing(
     world.close()
 
 
+@pytest.mark.full
 def test_frames_replayed_by_a_member_change_nothing(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -156,6 +159,7 @@ def test_frames_replayed_by_a_member_change_nothing(
     world.close()
 
 
+@pytest.mark.full
 def test_a_member_that_says_much_that_is_nothing_costs_no_memory(world: PeerWorld) -> None:
     leader = world.leader()
     bad = next(each for each in world.wholes if each != leader.id)

@@ -11,6 +11,8 @@ import pytest
 from net.event_loop.driver_io import RAFT
 from tests.support.mesh_world import MeshWorld, Node
 
+pytestmark = pytest.mark.full
+
 
 def number_of(body: bytes) -> int:
     return int.from_bytes(body, "big")

@@ -14,6 +14,8 @@ from net.peers.staging import Part
 from net.peers.stream import Chunk, Outgoing
 from tests.support.peer_world import PeerMember, PeerWorld
 
+pytestmark = pytest.mark.full
+
 VALUE = bytes(200_000)
 
 

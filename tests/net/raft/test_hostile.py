@@ -157,6 +157,7 @@ def _victim(role: str, seed: int) -> tuple[RaftWorld, Member, list[tuple[int, Me
     return world, victim, said
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("role", ["leader", "follower"])
 @pytest.mark.parametrize("seed", range(5))
 def test_no_frame_that_decodes_ends_a_member_or_takes_back_what_it_said(

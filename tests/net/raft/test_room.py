@@ -261,6 +261,7 @@ def test_members_of_an_older_build_take_the_word_for_an_answer_like_any_other() 
     assert len(encode(told)) == len(encode(AppendEntriesResponse(3, 7, False, 9)))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(6))
 def test_a_storm_over_disks_that_fill_up_loses_nothing(seed: int, decides: str) -> None:
     """pysyncobj elects no member that is about to be removed: with it the members stay."""

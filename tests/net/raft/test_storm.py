@@ -10,6 +10,8 @@ import pytest
 from tests.support.raft_storm import Storm
 from tests.support.raft_world import RaftWorld
 
+pytestmark = pytest.mark.full
+
 
 def _world(seed: int, *, datagrams: bool = False) -> RaftWorld:
     return RaftWorld(

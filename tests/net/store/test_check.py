@@ -67,6 +67,7 @@ def test_progress_reaches_its_end(tmp_path: Path) -> None:
     assert seen == {"pages": (pages, pages), "structure": (1, 1), "changes": (36, 36)}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("sql", "finding"),
     [

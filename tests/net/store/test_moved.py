@@ -170,6 +170,7 @@ def flips(directory: Path, rows: list[ChangeRow], among: Callable[[int], bool]) 
     return silent, refused
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_kept", [True, False])
 def test_a_flipped_bit_in_a_sealed_page_is_found_beside_moved_ones(
     tmp_path: Path, is_kept: bool
@@ -183,6 +184,7 @@ def test_a_flipped_bit_in_a_sealed_page_is_found_beside_moved_ones(
     assert (silent, refused > 40) == (0, True)
 
 
+@pytest.mark.full
 def test_a_flipped_bit_in_a_moved_page_is_found_by_the_wal(tmp_path: Path) -> None:
     rows = crashed(tmp_path)
     dead = tmp_path / "dead"

@@ -12,6 +12,8 @@ from net.store.batch import ChangeRow
 from net.store.errors import StoreError
 from tests.support.stores import History, new_store, open_store, rows_of
 
+pytestmark = pytest.mark.full
+
 Outcome = tuple[int, list[ChangeRow]]
 
 

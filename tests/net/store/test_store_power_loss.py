@@ -164,6 +164,7 @@ class _World:
         self.vfs.unregister()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("directories", ["strict", "ordered"])
 @pytest.mark.parametrize("survival", ["none", "prefix", "subset", "all"])
 def test_only_whole_batches_go_and_only_off_the_end(
@@ -383,6 +384,7 @@ class _EncryptedWorld(_World):
         return self.store
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("survival", ["prefix", "subset"])
 def test_an_encrypted_store_loses_only_whole_batches_off_the_end(survival: Survival) -> None:
     for seed in range(12):

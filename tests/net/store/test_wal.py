@@ -24,6 +24,7 @@ def moved_by_another(directory: Path, mode: str) -> int:
     return int(subprocess.run(command, capture_output=True, check=True).stdout)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["PASSIVE", "FULL", "TRUNCATE"])
 @pytest.mark.parametrize("is_moved_before", [False, True])
 def test_another_program_cannot_move_pages_of_an_open_store(

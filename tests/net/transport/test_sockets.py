@@ -398,6 +398,7 @@ def test_a_long_answer_passes_through_tls_whole(
     run(main)
 
 
+@pytest.mark.full
 def test_silent_handshakes_are_closed_in_time_and_delay_no_client(
     authority: Authority, tls_options: TlsOptions
 ) -> None:
@@ -448,6 +449,7 @@ async def reset(stream: trio.SocketStream) -> None:
     await stream.aclose()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "attack", [send_garbage, send_half_a_preface, send_and_never_read, send_slowly, reset]
 )

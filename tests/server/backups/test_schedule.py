@@ -33,6 +33,7 @@ def test_a_backup_is_due_until_one_follows_the_last_scheduled_time(now_s, taken_
     assert Schedule.parse("0 */6 * * *").is_due(now_s, taken_s) == is_due
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("text", "gap_s"),
     [

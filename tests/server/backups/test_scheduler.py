@@ -12,6 +12,8 @@ from tests.support.clusters import Cluster
 from tests.support.members import running, trine
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.full
+
 YEARLY = "--backup-schedule=@yearly"
 LAST = "trine_backup_last_success_timestamp_seconds"
 FAILURES, INTERVAL = "trine_backup_failures_total", "trine_backup_interval_seconds"

@@ -77,6 +77,7 @@ def listed(order):
     return [each["name"] for each in json.loads(backup(order, "list", "-w", "json").out)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_bucket", [False, True])
 def test_backups_are_taken_listed_verified_fetched_and_pruned(order, is_bucket, request, tmp_path):
     if is_bucket:
@@ -105,6 +106,7 @@ def test_the_name_of_a_backup_is_a_stored_format_and_its_file_is_private(order):
     assert [each.stat().st_mode & 0o777 for each in (file.parent, file)] == [0o700, 0o600]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(12))
 def test_any_history_verifies_compacted_or_not(order, seed, tmp_path):
     (tmp_path / "grown").mkdir()
@@ -176,6 +178,7 @@ def test_a_large_file_goes_to_a_bucket_in_parts(bucket, tmp_path):
     assert open_destination(bucket).files() == [("large", 11 << 20)]
 
 
+@pytest.mark.full
 def test_trouble_with_a_bucket_is_told_with_what_to_do_and_without_secrets(order, bucket):
     def failure(**changed):
         return take(evolve(order, location=evolve(bucket, **changed))).failure

@@ -198,6 +198,7 @@ def test_a_directory_without_its_journal_is_refused(tmp_path: Path) -> None:
     assert "journal is missing" in told.err
 
 
+@pytest.mark.full
 def test_a_move_that_was_interrupted_is_finished(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -359,6 +359,7 @@ def test_all_faults_are_told_at_once() -> None:
     )
 
 
+@pytest.mark.full
 @given(
     st.dictionaries(
         st.sampled_from(sorted(ALL_FLAGS)).filter(lambda name: name != "config-file"),

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
+import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -22,6 +23,8 @@ from jepsen.environment.ports import free_ports
 from tests.support.command import Told, trine
 from tests.support.members import Member
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.full
 
 
 class Node:

@@ -92,6 +92,7 @@ def interrupted(files: dict[str, bytes], work: Callable[[SimDisk], None]) -> Gen
     pytest.fail("the work does not end")
 
 
+@pytest.mark.full
 def test_an_interrupted_takeover_is_finished_and_leaves_no_plain_text() -> None:
     for disk in interrupted(crashed(), to_encrypted):
         assert names(disk, OLD) == NAMES
@@ -99,12 +100,14 @@ def test_an_interrupted_takeover_is_finished_and_leaves_no_plain_text() -> None:
         assert [path for path in after.paths() if SECRET in after.image(path)] == []
 
 
+@pytest.mark.full
 def test_an_interrupted_way_back_is_finished() -> None:
     for disk in interrupted(crashed(OLD), to_plain):
         to_plain(disk)
         assert names(disk.restart("none")) == NAMES
 
 
+@pytest.mark.full
 def test_an_interrupted_first_start_is_finished() -> None:
     for disk in interrupted({}, to_encrypted):
         assert names(disk, OLD) == []

@@ -115,6 +115,7 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Generator[Path]:
     shutil.rmtree(place)
 
 
+@pytest.mark.full
 def test_none_of_10000_key_names_and_values_is_in_any_file(
     tmp_path: Path, keys: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -156,6 +157,7 @@ def test_none_of_10000_key_names_and_values_is_in_any_file(
     assert exposed(kept.iterdir()) == set()
 
 
+@pytest.mark.full
 def test_a_plain_directory_is_taken_over_and_given_back(tmp_path: Path, keys: str) -> None:
     data, apart = tmp_path / "both/data", f"--wal-dir={tmp_path}/both/journal"
     log = tmp_path / "log"
@@ -175,6 +177,7 @@ def test_a_plain_directory_is_taken_over_and_given_back(tmp_path: Path, keys: st
         assert read(member) == written
 
 
+@pytest.mark.full
 def test_after_a_rotation_under_writes_the_old_key_is_not_needed(tmp_path: Path, keys: str) -> None:
     with running(trine(tmp_path / "data", keys, RELOAD)) as member:
         written = write(member, 1000)
@@ -206,6 +209,7 @@ def test_after_a_rotation_under_writes_the_old_key_is_not_needed(tmp_path: Path,
         assert read(member) == written
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_key", [False, True])
 def test_every_command_names_the_missing_key_and_changes_nothing(
     left: Path, tmp_path: Path, has_key: bool

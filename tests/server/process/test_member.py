@@ -46,6 +46,7 @@ def test_a_member_that_is_stopped_writes_what_it_gathered(
     assert ends_with(tmp_path, monkeypatch, None) == (EXIT_OK, True)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "fault", [AssertionError("INV-APPLY-ONCE"), OSError(5, "Input/output error")]
 )

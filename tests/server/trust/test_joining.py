@@ -62,6 +62,7 @@ def as_peer(member, directory, name):
     return ask(Place(member.peer, tls), "GET", "/control/cluster", timeout_s=60)
 
 
+@pytest.mark.full
 def test_members_join_under_writes_and_a_removal_revokes(machines, tmp_path):
     a, b, c, d = machines
     a.found()
@@ -117,6 +118,7 @@ def test_members_join_under_writes_and_a_removal_revokes(machines, tmp_path):
             assert not [each for each in hidden if each.encode() in data], path
 
 
+@pytest.mark.full
 def test_a_late_token_is_refused_with_what_to_do(first, machines):
     token = first.do("token", "create", "late", "--ttl=1s")
     until(lambda: first.listed("token", "status")["late"] == "expired", "it does not expire")
@@ -126,6 +128,7 @@ def test_a_late_token_is_refused_with_what_to_do(first, machines):
     )
 
 
+@pytest.mark.full
 def test_a_token_of_another_cluster_is_not_sent(first, machines):
     token = read_token(first.do("token", "create", "other"))
     foreign = attrs.evolve(token, members=((first.peer, "0" * 64),))
@@ -149,6 +152,7 @@ def test_a_port_in_use_costs_no_token(first, machines):
     assert first.listed("token", "status")["busy"] == "open"
 
 
+@pytest.mark.full
 def test_of_machines_with_one_token_one_joins_though_it_loses_the_answer(first, machines):
     token = read_token(first.do("token", "create", "twin"))
 

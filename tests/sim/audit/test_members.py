@@ -8,6 +8,7 @@ from sim.batches.trial import attempt, directed_plan
 from sim.planted.unseen import UNSEEN
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", UNSEEN.bugs)
 def test_a_bug_inside_a_member_is_the_first_verdict_and_its_plan_is_clean_without_it(
     name: str,

@@ -22,6 +22,7 @@ def resumed(path: Path, batch: Batch) -> Runner:
     return runner
 
 
+@pytest.mark.full
 def test_a_batch_runs_only_the_seeds_that_a_stop_left_without_a_result(tmp_path: Path) -> None:
     path = tmp_path / "batch"
     with batch_file(str(path), BATCH.parameters()) as file:

@@ -1,5 +1,6 @@
 """Guided search: which runs lead to further plans, and how it is compared with plain search."""
 
+import pytest
 from attrs import evolve
 
 from sim.batches.detection import Search, detection_words
@@ -40,6 +41,7 @@ def test_a_new_state_is_forked_once() -> None:
     assert task_of(fork.line()) == fork
 
 
+@pytest.mark.full
 def test_a_fork_runs_like_its_parent_up_to_its_time_and_then_differs() -> None:
     given = {"members": 3, "operations": 20, "duration_ms": 8_000, "faults": ["process"]}
     parent = Task(0, 4, overrides=given)

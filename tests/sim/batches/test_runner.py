@@ -49,6 +49,7 @@ def test_a_task_and_an_outcome_survive_their_lines() -> None:
         outcome_of('{"what":1}')
 
 
+@pytest.mark.full
 def test_a_clean_batch_is_worth_nothing_bad() -> None:
     runner, said = run(Batch(start=100, seeds=6, again_percent=50, marks=("a mark", "another")))
     report = runner.report
@@ -69,6 +70,7 @@ def test_until_bug_ends_with_the_first_failure() -> None:
     assert "replay: trine sim replay 7    (commit 1a2b3c)" in said[0]
 
 
+@pytest.mark.full
 def test_a_killed_worker_is_replaced_and_its_seed_told() -> None:
     runner, said = run(Batch(start=209, seeds=3, again_percent=0))
     assert runner.report.died == [209]
@@ -77,12 +79,14 @@ def test_a_killed_worker_is_replaced_and_its_seed_told() -> None:
     assert said[0].startswith("DIED seed 209  the worker ended with signal SIGKILL")
 
 
+@pytest.mark.full
 def test_a_fault_of_the_harness_is_told_with_its_traceback() -> None:
     runner, said = run(Batch(start=8, seeds=1, again_percent=0))
     assert runner.report.died == [8]
     assert "LookupError: a fault of the harness" in said[0]
 
 
+@pytest.mark.full
 def test_a_hanging_worker_is_killed() -> None:
     # Five seeds, the first of which takes as long as the start, make the median that shortens it.
     batch = Batch(start=21, seeds=6, again_percent=0)
@@ -97,11 +101,13 @@ def test_a_hanging_worker_is_killed() -> None:
     assert int(spent[1]) >= 2
 
 
+@pytest.mark.full
 def test_a_worker_is_replaced_after_its_share() -> None:
     runner, _ = run(Batch(start=100, seeds=7, again_percent=0), tasks_each=2)
     assert runner.report.totals.done == 7
 
 
+@pytest.mark.full
 def test_another_digest_in_another_process_is_nondeterminism() -> None:
     task = Task(0, 20)
     words = first_difference(task, lambda size: fake_pool(size))

@@ -38,6 +38,7 @@ def watched(history: History) -> History:
     return history
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("workload", "seed"), PLAYED)
 def test_what_a_perfect_copy_did_is_sound(workload: str, seed: int) -> None:
     plan = make_plan(seed, {"workload": workload, **SHAPES.get(workload, {})})
@@ -48,6 +49,7 @@ def test_what_a_perfect_copy_did_is_sound(workload: str, seed: int) -> None:
     assert accused(history) == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("workload", "seed"), PLAYED)
 def test_a_perfect_copys_history_passes_with_a_watch_instead_of_a_log(
     workload: str, seed: int
@@ -57,6 +59,7 @@ def test_a_perfect_copys_history_passes_with_a_watch_instead_of_a_log(
     assert accused(history) == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(5))
 def test_a_long_history_is_sound(seed: int) -> None:
     history = long_history(seed, 3000)

@@ -362,6 +362,7 @@ WRONG: list[tuple[type[Model] | type[SingleCopy], str, str]] = [
 ]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("wrong", "workload", "named"), WRONG, ids=[each[0].__name__ for each in WRONG]
 )

@@ -7,6 +7,7 @@ until an operation has it and a workload draws it, or until `UNUSED` gives the r
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+import pytest
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 
@@ -63,6 +64,7 @@ def known(kind: Descriptor, seen: set[str]) -> Iterator[str]:
             yield from known(field.message_type, seen)
 
 
+@pytest.mark.full
 def test_every_field_of_a_request_is_used_or_has_a_reason() -> None:
     seen: set[str] = set()
     wanted = {

@@ -11,6 +11,7 @@ from sim.plans.plan import FUZZERS, Options
 from sim.planted import BUGS
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", FUZZERS)
 def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
     runs = [fuzz(name, seed) for seed in range(20)]

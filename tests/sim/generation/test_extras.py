@@ -39,6 +39,7 @@ def test_an_unknown_extra_or_a_negative_slice_is_refused(
         make_plan(1, given)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("tier", [1, 2])
 def test_a_run_with_all_extras_is_clean_and_its_history_survives_a_file(
     tier: int, tmp_path: Path

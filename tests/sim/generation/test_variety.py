@@ -2,6 +2,8 @@
 
 from collections import Counter
 
+import pytest
+
 from sim.batches.trial import attempt, batch_plan
 from sim.generation.variety import varied
 from sim.histories.ops import Range, RangeDone
@@ -9,6 +11,7 @@ from sim.histories.ops import Range, RangeDone
 SEEDS = range(400)
 
 
+@pytest.mark.full
 def test_most_plans_run_on_raft_and_a_few_have_a_large_store() -> None:
     plans = [batch_plan(seed, {}) for seed in SEEDS]
     engines = Counter(plan.options.engine for plan in plans)
@@ -26,6 +29,7 @@ def test_what_is_given_is_not_drawn() -> None:
         assert varied(seed, {"bug": "leader_reads_alone"}) == {"bug": "leader_reads_alone"}
 
 
+@pytest.mark.full
 def test_a_large_store_needs_several_slices_for_a_list_and_has_hundreds_of_watches() -> None:
     seed = next(seed for seed in SEEDS if varied(seed, {}).get("workload") == "bulk")
     trial = attempt(batch_plan(seed, {"engine": "raft", "faults": []}))

@@ -55,10 +55,12 @@ def asking(member: Member) -> Generator[Callable[[str, bytes], bytes]]:
         yield ask
 
 
+@pytest.mark.full
 def test_a_member_that_answers_before_the_sync_loses_acknowledged_writes(tmp_path: Path) -> None:
     assert written_and_killed(planted("answers_before_sync", tmp_path / "m")) < WRITES + 1
 
 
+@pytest.mark.full
 def test_a_member_that_answers_after_the_sync_loses_nothing(tmp_path: Path) -> None:
     assert written_and_killed(planted(NO_BUG, tmp_path / "m")) == WRITES + 1
 

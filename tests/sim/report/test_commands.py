@@ -35,6 +35,7 @@ def test_a_replay_tells_its_trace_with_a_column_a_member() -> None:
     assert any("L t2" in line for line in lines)
 
 
+@pytest.mark.full
 def test_a_batch_draws_its_picture(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     command = ["sim", "run", "--seeds", "2", "-j", "1", "--unseed", "0", "--html", "batch.html"]

@@ -26,6 +26,7 @@ EXAMPLES: Mapping[str, str] = {
 """What the first error of each is."""
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("name", "klass"), EXAMPLES.items())
 def test_an_example_shows_what_its_plan_tells(
     name: str, klass: str, tmp_path: Path, request: pytest.FixtureRequest

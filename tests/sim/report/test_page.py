@@ -64,6 +64,7 @@ def test_a_small_run_leaves_nothing_out() -> None:
     assert not list(Document.of(text).all("p", id="left-out"))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("wrong", ["", "stale-read"])
 def test_a_large_run_stays_small_and_says_what_it_left_out(wrong: str) -> None:
     run = made_run(operations=3000, seconds=60, wrong=wrong)
@@ -77,6 +78,7 @@ def test_a_large_run_stays_small_and_says_what_it_left_out(wrong: str) -> None:
     assert len(cast(list[int], messages_of(drawn)["sent"])) > 3000
 
 
+@pytest.mark.full
 def test_messages_are_kept_around_the_first_error() -> None:
     run = with_more_messages(made_run(operations=3000, wrong="stale-read"), 40_000)
     drawn = scene_of(page(picture(run), 1_000_000))

@@ -27,6 +27,7 @@ def whole_run(seed: int) -> tuple[Run, bytes]:
     return run_with_backup(plan, at_ms=plan.options.duration_ms * 2 // 3, member=seed % 3)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("raised", [0, RAISED])
 def test_a_restored_cluster_holds_one_revision_and_owns_up_to_the_rest(

@@ -19,6 +19,7 @@ def whole(seed: int, **overrides: int | str | float) -> Run:
     return done
 
 
+@pytest.mark.full
 def test_plans_that_are_clean_in_tier_1_are_clean_in_tier_2() -> None:
     for seed in range(100, 110):
         plan = make_plan(seed, {}, tier=2)
@@ -26,6 +27,7 @@ def test_plans_that_are_clean_in_tier_1_are_clean_in_tier_2() -> None:
         whole(seed)
 
 
+@pytest.mark.full
 def test_a_follower_far_behind_is_sent_a_snapshot() -> None:
     sent = 0
     for seed in range(30):
@@ -36,6 +38,7 @@ def test_a_follower_far_behind_is_sent_a_snapshot() -> None:
     raise AssertionError("no run met a snapshot")
 
 
+@pytest.mark.full
 def test_faultpoints_that_fire_break_nothing() -> None:
     fired = 0
     for seed in (47, *range(200, 208)):
@@ -51,6 +54,7 @@ print([run(make_plan(seed, {}, tier=2), tier=2).digest for seed in range(300, 30
 """
 
 
+@pytest.mark.full
 def test_a_plan_decides_everything_whatever_the_process() -> None:
     assert len(set(told_everywhere(PROGRAM))) == 1
 

@@ -16,6 +16,7 @@ from sim.runs.schedules import SCHEDULES
 PLAYED = [(name, tier) for name, schedule in SCHEDULES.items() for tier in schedule.tiers]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("name", "tier"), PLAYED)
 def test_no_write_is_lost_and_all_members_are_whole_at_the_end(name: str, tier: int) -> None:
     schedule = SCHEDULES[name]

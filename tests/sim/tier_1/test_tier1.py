@@ -41,6 +41,7 @@ def test_so_is_one_of_fewer_or_more_members(members: int) -> None:
     assert classes(run(swarm(40, members=members, engine="perfect"))) == []
 
 
+@pytest.mark.full
 def test_a_run_is_the_same_in_every_process_and_whether_it_is_traced() -> None:
     script = (
         "from sim.generation.generate import make_plan; from sim.runs.run import run\n"

@@ -1,5 +1,6 @@
 """Plans of tier 2 with encryption at rest."""
 
+import pytest
 from attrs import evolve
 
 from sim.batches.task import Task
@@ -15,6 +16,7 @@ def test_some_plans_have_keys_and_are_otherwise_the_same() -> None:
         assert plain == batch_plan(plan.seed, {"key_rotation_ms": 0}, tier=2)
 
 
+@pytest.mark.full
 def test_members_take_over_their_directories_and_rotate_the_same_way_in_each_run() -> None:
     task = Task(0, 1, 2, {
         "key_rotation_ms": 3_000, "keys_from_ms": 500, "members": 3, "engine": "raft",

@@ -154,5 +154,6 @@ print(play(script, seed=9).digest())
 """
 
 
+@pytest.mark.full
 def test_a_seed_decides_everything_whatever_the_process() -> None:
     assert len(set(told_everywhere(PROGRAM))) == 1

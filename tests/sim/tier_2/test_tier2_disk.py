@@ -115,6 +115,7 @@ def test_a_slow_disk_makes_writes_late_and_reads_not() -> None:
     play(script)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("file", ["journal", "store"])
 @pytest.mark.parametrize("what", ["bit_rot", "truncate"])
 def test_damage_is_refused_or_harmless(what: str, file: str) -> None:

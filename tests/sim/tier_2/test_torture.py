@@ -16,6 +16,7 @@ def tortured(seeds: range) -> Tally:
     return total
 
 
+@pytest.mark.full
 def test_whole_members_lose_nothing_whenever_they_end() -> None:
     total = tortured(range(12))
     assert total.checked == total.acknowledged

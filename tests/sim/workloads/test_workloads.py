@@ -74,6 +74,7 @@ def values_put(op: Op) -> list[str]:
     return []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("workload", WORKLOADS)
 @pytest.mark.parametrize("seed", [1, 2])
 def test_nothing_is_found_in_what_a_perfect_copy_answered(workload: str, seed: int) -> None:
@@ -81,6 +82,7 @@ def test_nothing_is_found_in_what_a_perfect_copy_answered(workload: str, seed: i
     assert not found, explain(found[0])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_most_is_answered_and_nothing_fails_in_an_unexpected_way(workload: str) -> None:
     done = played(workload)
@@ -92,6 +94,7 @@ def test_most_is_answered_and_nothing_fails_in_an_unexpected_way(workload: str) 
     assert oks > 0.7 * len(calls)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_every_intent_of_the_workload_is_performed(workload: str) -> None:
     wanted = {intent.name for intent in WORKLOADS[workload].intents}
