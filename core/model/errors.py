@@ -107,6 +107,9 @@ DOWNGRADE_UNSUPPORTED = Failure(
 )
 DOWNGRADE_NOT_RUNNING = _etcd(FAILED_PRECONDITION, "no inflight downgrade job")
 
+UNKNOWN_ALARM = _etcd(INVALID_ARGUMENT, "unknown alarm type")
+UNKNOWN_ALARM_ACTION = _etcd(INVALID_ARGUMENT, "unknown alarm action")
+NAME_TOO_LONG = _etcd(INVALID_ARGUMENT, "user or role name is too long")
 INTERNAL_ERROR = _etcd(INTERNAL, "internal error; the log of this member has details")
 """A bug in parsing or rendering. The request may have been carried out."""
 

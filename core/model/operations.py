@@ -56,6 +56,15 @@ class AlarmKind(IntEnum):
     CORRUPT = 2
 
 
+ALARM_KIND_MAX = 255
+"""A command has one byte for it. Older releases stored any kind that a client raised."""
+
+
+def alarm_name(kind: int) -> str:
+    """Return the name of a stored kind; of an unknown one the number, as etcd prints it."""
+    return next((each.name for each in AlarmKind if each == kind), str(kind))
+
+
 class Range(NamedTuple):
     """Read the keys of [key, range_end). Bounds of 0 mean none."""
 

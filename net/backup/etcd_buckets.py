@@ -22,6 +22,7 @@ from google.protobuf.message import DecodeError, Message
 
 from core.model.limits import LEASE_TTL_S_MAX
 from core.model.members import Member, MemberRole, Table, from_rows, rows
+from core.model.operations import ALARM_KIND_MAX
 from core.model.records import varint
 from core.mvcc.loading import Facts
 from core.mvcc.state import NOT_COMPACTED
@@ -257,7 +258,9 @@ class Database:
 
     def _alarms(self) -> list[tuple[int, int]]:
         found = (self._parsed(pb.AlarmMember, key) for key, _ in self.reader.items(b"alarm"))
-        return sorted((alarm.memberID, alarm.alarm) for alarm in found)
+        # etcd stores any number. A kind that no command can name could never be disarmed.
+        kinds = range(ALARM_KIND_MAX + 1)
+        return sorted({(a.memberID, a.alarm if a.alarm in kinds else kinds[-1]) for a in found})
 
     def _auth(self) -> Sequence[AuthRow]:
         state = dict(self.reader.items(b"auth"))

@@ -37,6 +37,7 @@ from core.model.errors import (
     AUTH_NOT_ENABLED,
     AUTH_TOO_EARLY,
     INVALID_AUTH_TOKEN,
+    NAME_TOO_LONG,
     TOO_MANY_REQUESTS,
     UNIMPLEMENTED,
     Failure,
@@ -45,7 +46,7 @@ from core.model.operations import Barrier, PlainQuery
 from core.node import Node
 from net.etcd.calls import Call, Onward
 from net.etcd.credentials import Credentials, signed
-from net.etcd.login import Logins
+from net.etcd.login import NAME_BYTES_MAX, Logins
 from net.etcd.passwords import COST_DEFAULT, PasswordJobs, hash_of
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
@@ -146,7 +147,9 @@ class AuthService:
 
     def _offer(self, call: Call, command: AuthChange) -> None:
         """Propose a change; the first one only once all members can read it."""
-        if self._node.state.auth.is_used:
+        if isinstance(command, UserAdd | RoleAdd) and len(command.name.encode()) > NAME_BYTES_MAX:
+            call.fail(NAME_TOO_LONG)
+        elif self._node.state.auth.is_used:
             self._give(call, CommandReceived(call, command, len(call.request)))
         else:
             # This member may lag behind the first use.

@@ -28,6 +28,9 @@ from net.event_loop.driver import DriverInput
 from net.observe.metrics import Metrics
 from net.pb import rpc_pb2 as pb
 
+PEER_URLS_MAX = 64
+URL_CHARS_MAX = 1_024
+
 
 class Cluster:
     """Answers from this member's view of the membership."""
@@ -143,8 +146,13 @@ def _laid_out(member: Member) -> pb.Member:
 
 def _peer_urls(urls: Sequence[str]) -> tuple[str, ...] | None:
     """Return URLs in etcd's order; None unless each has a scheme, a host, a port and no path."""
+    if len(urls) > PEER_URLS_MAX:
+        return None
     stripped = [url.strip() for url in urls]
     for url in stripped:
+        # Go refuses these characters; `urlsplit` passes over them.
+        if len(url) > URL_CHARS_MAX or not url.isprintable() or " " in url:
+            return None
         try:
             parts = urlsplit(url)
             usable = parts.scheme in ("http", "https") and parts.hostname and parts.port

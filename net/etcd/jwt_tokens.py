@@ -12,13 +12,14 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable
 from hashlib import sha256
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, TypeGuard
 from warnings import filterwarnings
 
 import jwt
 from cryptography.exceptions import UnsupportedAlgorithm
 from jwt.algorithms import get_default_algorithms
 from jwt.types import Options
+from jwt.utils import base64url_decode
 from jwt.warnings import InsecureKeyLengthWarning
 
 from core.auth.permissions import Identity
@@ -28,6 +29,9 @@ from net.etcd.jwt_settings import JwtSettings
 VERIFY_ONLY = Failure(UNKNOWN, "auth: token signing attempted with verify-only key")
 KNOWN_MAX = 1_000
 """Tokens whose signature is not checked again."""
+HEADER_BRACKETS_MAX = 32
+"""The header is parsed before the signature is checked, by recursion. It needs one bracket."""
+_REVISION_MAX = (1 << 64) - 1
 
 
 class JwtError(Exception):
@@ -103,21 +107,43 @@ class JwtTokens:
         return self._known[text].stamp == _stamp(password_hash)
 
     def _read(self, text: str) -> _Claims | None:
+        if not _has_plain_header(text):
+            return None
         try:
             claims = jwt.decode(text, self._public, [self._method], options=_SIGNATURE_ONLY)
         except jwt.InvalidTokenError:
             return None
         user, revision = claims.get("username"), claims.get("revision")
         ends_s, begins_s = claims.get("exp", math.inf), claims.get("nbf", 0)
-        numbers = (revision, ends_s, begins_s)
-        is_whole = all(isinstance(each, int | float) for each in numbers)
-        if not isinstance(user, str) or not is_whole or self._now_s() < begins_s:
+        if not (_is_name(user) and _is_number(revision) and 0 <= revision < math.inf):
             return None
-        return _Claims(Identity(user, int(cast(float, revision))), ends_s, claims.get("stamp"))
+        if not (_is_number(ends_s) and _is_number(begins_s)) or self._now_s() < begins_s:
+            return None
+        # Outside issuers use a huge revision, so that no change of users ends their tokens.
+        return _Claims(
+            Identity(user, min(int(revision), _REVISION_MAX)), ends_s, claims.get("stamp")
+        )
 
 
 def _stamp(password_hash: bytes) -> str:
     return sha256(password_hash).hexdigest()[:16]
+
+
+def _has_plain_header(text: str) -> bool:
+    try:
+        header = base64url_decode(text.encode("ascii").partition(b".")[0])
+    except ValueError:
+        return False
+    return header.count(b"[") + header.count(b"{") <= HEADER_BRACKETS_MAX
+
+
+def _is_name(value: object) -> TypeGuard[str]:
+    """Whether a claim is text that UTF-8 can hold; JSON can spell half of a surrogate pair."""
+    return isinstance(value, str) and value.encode(errors="replace").decode() == value
+
+
+def _is_number(value: object) -> TypeGuard[float]:
+    return type(value) is int or (type(value) is float and not math.isnan(value))
 
 
 def _key(method: str, path: str) -> Any:  # any: each method has keys of its own type

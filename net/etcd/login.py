@@ -6,6 +6,7 @@ token      simple: a command tells all members; JWT: this member signs it
 """
 
 from collections.abc import Callable
+from hashlib import sha256
 
 from core.auth.commands import Authenticate
 from core.events.inputs import CommandReceived, QueryReceived
@@ -24,12 +25,16 @@ from net.etcd.calls import Call
 from net.etcd.credentials import Credentials
 from net.etcd.encode import Encoder
 from net.etcd.login_queue import FREE_FAILURES, LoginQueue, Source
-from net.etcd.passwords import PasswordJobs, decoy, is_right
+from net.etcd.passwords import BYTES_MAX, PasswordJobs, decoy, is_right
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
 from net.transport.boundary import FAILED
 
 SECRET_CHARS = 16
+NAME_BYTES_MAX = 32_768
+"""Limit for the name of a new user or role: that of a key in etcd's database, and its snapshots."""
+NAME_CHARS_KEPT = 128
+"""What a series of attempts keeps, and the log shows, of a longer name, beside its hash."""
 _LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 
@@ -58,8 +63,9 @@ class Logins:
         self._bits = bits
 
     def begin(self, call: Call, name: str, password: str) -> None:
-        """Start a login."""
-        _Login(self, call, name, password).begin()
+        """Start a login. It keeps a bounded part of the request: its client has no user yet."""
+        call.request = b""
+        _Login(self, call, name, password[:BYTES_MAX]).begin()
 
     def secret(self) -> str:
         """Return the random part of a token, in etcd's form."""
@@ -75,14 +81,15 @@ class _Login(Call):
         super().__init__(call.connection, call.stream, call.metrics, call.began_ms)
         self._logins = logins
         self._call = call
-        self._name = name
+        known = logins.node.state.auth.users.get(name)
+        self._name = known.name if known else name if len(name) <= NAME_BYTES_MAX else ""
         self._password = password
         self._has_turn = False
         """Whether the queue counts it as under way."""
         self._revision = 0
         """The auth revision at which the password was checked."""
         host = str(call.connection.owner).rpartition(":")[0]
-        self._source = Source(host, name)
+        self._source = Source(host, _shortened(name))
 
     def begin(self) -> None:
         """Learn of all changes of users that were made before this login."""
@@ -155,7 +162,7 @@ class _Login(Call):
             logins.log.warn(
                 "wrong passwords: further attempts with this user name from this address are "
                 "slowed down, and not logged",
-                **{"user-name": self._name, "remote": self._source.address},
+                **{"user-name": self._source.user, "remote": self._source.address},
             )
         if call.over:
             return
@@ -170,3 +177,9 @@ class _Login(Call):
             assert isinstance(result, str), "INV-JOB-RESULT"
             answer = TokenAnswer(logins.node.state.revision, result)
             call.reply(logins.encode(answer))
+
+
+def _shortened(name: str) -> str:
+    if len(name) <= NAME_CHARS_KEPT:
+        return name
+    return f"{name[:NAME_CHARS_KEPT]}...{sha256(name.encode()).hexdigest()[:32]}"

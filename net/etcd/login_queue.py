@@ -15,7 +15,9 @@ from attrs import define, field
 AT_ONCE_MAX = 8
 """Attempts of one series that are checked at the same time, before one of them fails."""
 WAITING_MAX = 100
-"""Attempts that may wait in one series."""
+"""Attempts that may wait in one series,"""
+ALL_WAITING_MAX = 1_000
+"""and in all together."""
 SERIES_MAX = 10_000
 FREE_FAILURES = 3
 DELAY_MS_MIN = 250
@@ -35,6 +37,8 @@ class _Series:
     failures: int = 0
     under_way: int = 0
     not_before_ms: int = 0
+    is_starting: bool = False
+    """Whether its attempts are being started. One of them may end at once."""
     waiting: deque[Callable[[], None]] = field(factory=deque[Callable[[], None]])
 
 
@@ -46,14 +50,17 @@ class LoginQueue:
         """In the order of their last attempts."""
         self.delayed: dict[Source, _Series] = {}
         """Those with attempts that wait."""
+        self._waiting = 0
 
     def enter(self, source: Source, check: Callable[[], None], now_ms: int) -> bool:
         """Call `check` when its turn has come, perhaps at once; False: too many wait already."""
         series = self._series.setdefault(source, _Series())
         self._series.move_to_end(source)
-        if len(series.waiting) >= WAITING_MAX:
+        is_full = self._waiting >= ALL_WAITING_MAX and not _may_start(series, now_ms)
+        if is_full or len(series.waiting) >= WAITING_MAX:
             return False
         series.waiting.append(check)
+        self._waiting += 1
         self.delayed[source] = series
         self._go_on(source, series, now_ms)
         self._forget_oldest()
@@ -75,7 +82,7 @@ class LoginQueue:
                 series.not_before_ms = now_ms + min(DELAY_MS_MIN << doublings, DELAY_MS_MAX)
         self._go_on(source, series, now_ms)
         if not (series.failures or series.under_way or series.waiting):
-            del self._series[source]
+            self._series.pop(source, None)  # An attempt that ended at once may have done so.
         return series.failures
 
     def tick(self, now_ms: int) -> None:
@@ -89,10 +96,14 @@ class LoginQueue:
         return min(due, default=None)
 
     def _go_on(self, source: Source, series: _Series, now_ms: int) -> None:
-        at_once = 1 if series.failures >= FREE_FAILURES else AT_ONCE_MAX
-        while series.waiting and series.under_way < at_once and now_ms >= series.not_before_ms:
+        if series.is_starting:
+            return
+        series.is_starting = True
+        while series.waiting and _may_start(series, now_ms):
             series.under_way += 1
+            self._waiting -= 1
             series.waiting.popleft()()
+        series.is_starting = False
         if not series.waiting:
             self.delayed.pop(source, None)
 
@@ -102,3 +113,8 @@ class LoginQueue:
             if series.waiting or series.under_way:
                 return
             del self._series[source]
+
+
+def _may_start(series: _Series, now_ms: int) -> bool:
+    at_once = 1 if series.failures >= FREE_FAILURES else AT_ONCE_MAX
+    return series.under_way < at_once and now_ms >= series.not_before_ms

@@ -5,6 +5,7 @@ Changes applied in the meantime are buffered and written after the switch. Snaps
 backup and streams it with backpressure.
 """
 
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -28,6 +29,7 @@ from core.model.errors import (
     Failure,
 )
 from core.model.incremental import IncrementalJob
+from core.model.operations import alarm_name
 from net.backup.facts import STORAGE_VERSION
 from net.backup.saving import Saving, SavingFailed, beside, here
 from net.disk import Disk, DiskFull, File
@@ -76,6 +78,7 @@ _NOT_JOINED = Failure(
     "take the snapshot from another member",
 )
 DOWNGRADE_TARGET = [3, 6]
+_VERSION_PART = re.compile("[0-9]{1,18}")
 CLUSTER_VERSION = "3.7"
 ETCD_VERSION = "3.7.0"
 """The version in Status. It is 3.7 because clients use it to detect RangeStream."""
@@ -505,15 +508,14 @@ def _header_body(framed: bytes) -> bytes:
 
 def _described(member_id: int, kind: int) -> str:
     """Return an alarm as etcd prints it, without a member id of 0; unknown types are numbers."""
-    named = pb.AlarmType.DESCRIPTOR.values_by_number.get(kind)
     member = f"memberID:{member_id} " if member_id else ""
-    return f"{member}alarm:{kind if named is None else named.name} "
+    return f"{member}alarm:{alarm_name(kind)} "
 
 
 def _downgrade_refusal(version: str) -> Failure | None:
     """Return why a version is no valid target; None for 3.6, the only one from 3.7."""
     parts = version.split(".")
-    if len(parts) not in (2, 3) or not all(part.isdigit() for part in parts):
+    if len(parts) not in (2, 3) or not all(map(_VERSION_PART.fullmatch, parts)):
         return DOWNGRADE_BAD_FORMAT
     return None if [int(part) for part in parts[:2]] == DOWNGRADE_TARGET else DOWNGRADE_BAD_TARGET
 

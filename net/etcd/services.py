@@ -8,6 +8,7 @@ in `net.etcd.maintenance` and `net.etcd.cluster`.
 from collections.abc import Callable, Mapping
 from enum import IntEnum
 from functools import partial
+from itertools import chain
 from secrets import randbits
 from typing import NamedTuple, Protocol
 
@@ -37,11 +38,16 @@ from core.model.errors import (
     NOT_FOR_LEARNERS,
     STOPPED,
     TOO_MANY_OPS,
+    TOO_MANY_REQUESTS,
+    UNKNOWN_ALARM,
+    UNKNOWN_ALARM_ACTION,
     USER_EMPTY,
     Failure,
 )
 from core.model.limits import LEASE_TTL_S_MIN, txn_parts_max
 from core.model.operations import (
+    ALARM_KIND_MAX,
+    AlarmKind,
     AlarmList,
     AlarmSet,
     Barrier,
@@ -80,6 +86,11 @@ TOKEN_WAIT_MS = 5_000
 """How long a request waits until this member has applied the login of its token."""
 SHORT_TXN_BYTES_MAX = 16 << 10
 """As in etcd, a transaction is checked before its user, up to this size: 10 ms of work at most."""
+HELD_MAX = 10_000
+HELD_BYTES_MAX = 64 << 20
+"""Limits of such requests together. Any client can make up a token that has to wait."""
+CLIENT_VERSIONS_MAX = 64
+"""Series of etcd_server_client_requests_total; further versions count as "other"."""
 RAFT_ENVELOPE_BYTES = 17
 """The bytes that etcd's Raft entry adds to a request: header id, tags and lengths."""
 
@@ -126,6 +137,7 @@ class _Held(NamedTuple):
     ends_ms: int
     call: Call
     again: Callable[[], None]
+    size_bytes: int
 
 
 class Services:
@@ -159,6 +171,7 @@ class Services:
         """Identifies clients while auth is enabled."""
         self._held: list[_Held] = []
         """Requests with tokens of logins that this member has not applied yet."""
+        self._held_bytes = 0
         self._metrics = metrics
         self._administration = administration
         self._txn_ops_max = txn_ops_max
@@ -279,6 +292,8 @@ class Services:
         version = headers.get(b"client-api-version", b"unknown")
         counts = self._metrics.client_requests
         key = (kind, version[:16].decode("ascii", "replace"))
+        if key not in counts and len(counts) >= CLIENT_VERSIONS_MAX:
+            key = (kind, "other")
         counts[key] = counts.get(key, 0) + count
 
     def message(self, connection: AnyConnection, stream: AnyStream, message: bytes) -> None:
@@ -299,7 +314,7 @@ class Services:
         if self.credentials is not None:
             found = self.credentials.identify(call.connection.owner, call.stream.headers)
             if isinstance(found, Unapplied):
-                self._hold(found, call, partial(self._take_message, call, message))
+                self._hold(found, call, partial(self._take_message, call, message), message)
                 return
             who = found
         try:
@@ -327,7 +342,7 @@ class Services:
             return
         who = credentials.identify(call.connection.owner, call.stream.headers)
         if isinstance(who, Unapplied):
-            self._hold(who, call, partial(self._begin, method, call, message))
+            self._hold(who, call, partial(self._begin, method, call, message), message)
             return
         if name in _ADMINISTERED:
             if isinstance(who, Failure):
@@ -381,13 +396,22 @@ class Services:
             else:
                 self.inputs.append(signed(each, who))
 
-    def _hold(self, until: Unapplied, call: Call, again: Callable[[], None]) -> None:
+    def _hold(
+        self, until: Unapplied, call: Call, again: Callable[[], None], message: bytes
+    ) -> None:
         """Keep a request until this member has applied the login of its token."""
-        self._held.append(_Held(until.log_index, self.now_ms + TOKEN_WAIT_MS, call, again))
+        if len(self._held) >= HELD_MAX or self._held_bytes >= HELD_BYTES_MAX:
+            self._end(call)
+            call.fail(TOO_MANY_REQUESTS)
+            return
+        size_bytes = len(message) + sum(map(len, chain(*call.stream.headers.items())))
+        ends_ms = self.now_ms + TOKEN_WAIT_MS
+        self._held.append(_Held(until.log_index, ends_ms, call, again, size_bytes))
+        self._held_bytes += size_bytes
 
     def release(self, applied_index: int, now_ms: int) -> None:
         """Start the requests whose tokens are known now, and refuse those that waited too long."""
-        held, self._held = self._held, []
+        held, self._held, self._held_bytes = self._held, [], 0
         for each in held:
             if each.call.over:
                 continue
@@ -398,6 +422,7 @@ class Services:
                 each.call.fail(INVALID_AUTH_TOKEN)
             else:
                 self._held.append(each)
+                self._held_bytes += each.size_bytes
 
     @property
     def is_holding(self) -> bool:
@@ -605,8 +630,13 @@ class Services:
             self.inputs.append(QueryReceived(call, AlarmList(request.alarm)))
             return
         raised = request.action == pb.AlarmRequest.ACTIVATE
-        command = AlarmSet(request.memberID, request.alarm & 0xFF, raised)
-        self.inputs.append(CommandReceived(call, command, len(message)))
+        if not raised and request.action != pb.AlarmRequest.DEACTIVATE:
+            call.fail(UNKNOWN_ALARM_ACTION)
+        elif not 0 <= request.alarm <= (max(AlarmKind) if raised else ALARM_KIND_MAX):
+            call.fail(UNKNOWN_ALARM)
+        else:
+            command = AlarmSet(request.memberID, request.alarm, raised)
+            self.inputs.append(CommandReceived(call, command, len(message)))
 
     def hash_kv(self, method: Method, call: Call, message: bytes) -> None:
         """Maintenance.HashKV: the hash of this member's own state, without contacting others."""

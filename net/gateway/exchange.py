@@ -9,20 +9,27 @@ from __future__ import annotations
 import json
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, TypeVarTuple
+from typing import Final, TypeVarTuple
 
-from core.model.errors import INTERNAL_ERROR, INVALID_ARGUMENT, RESOURCE_EXHAUSTED
+from core.model.errors import (
+    INTERNAL_ERROR,
+    INVALID_ARGUMENT,
+    INVALID_AUTH_TOKEN,
+    RESOURCE_EXHAUSTED,
+    USER_EMPTY,
+    Failure,
+)
 from net.concurrency.calls import PATIENT
+from net.etcd.credentials import Unapplied
+from net.etcd.services import TOKEN_WAIT_MS, Method, Services
 from net.gateway.answers import SLICE_BYTES, pieces_of, text_of
 from net.gateway.body import Body
 from net.gateway.requests import WrongJsonError
 from net.gateway.routes import Route
+from net.gateway.syntax import TooManyValuesError
 from net.http2.stream import Kind
 from net.transport.boundary import FAILED, Entrance
 from net.transport.http1 import Http1Response, Http1Writer
-
-if TYPE_CHECKING:
-    from net.etcd.services import Method, Services
 
 HTTP_STATUS: Final = {
     0: 200, 1: 499, 2: 500, 3: 400, 4: 504, 5: 404, 6: 409, 7: 403, 8: 429, 9: 400,
@@ -42,7 +49,11 @@ PIECE_BYTES: Final = 16 << 10
 
 
 MESSAGES_PER_TURN: Final = 32
-"""Limit of a stream's messages that are passed on per turn."""
+"""Limit of a stream's messages that are passed on per turn,"""
+BYTES_PER_TURN: Final = 8 << 10
+"""and of their JSON; the message that exceeds it is the last one."""
+BYTES_PER_VALUE: Final = 16
+"""A body may have one value for so many bytes of the longest message: 131,072 by default."""
 
 Ts = TypeVarTuple("Ts")
 
@@ -93,10 +104,12 @@ class Exchange:
         self._writer: Http1Writer | None = None
         """None before the start and after the end."""
         self._in_thread = in_thread
-        self._body = Body(route.request)
+        self._body = Body(route.request, message_bytes_max // BYTES_PER_VALUE)
         self._is_received = False
         self._is_reading = False
         """Whether the body may have more messages of a stream, to be passed on in the next turn."""
+        self._token_due_ms = 0
+        """While a long body waits for the login of its token: when it gives up."""
         self._is_told = False
         """Whether the services know this request."""
         self._has_begun = False
@@ -143,11 +156,31 @@ class Exchange:
             if not self._is_reading:
                 self._services.half_closed(self, self)
         elif self._body.is_long:
+            self._token_due_ms = self.now_ms + TOKEN_WAIT_MS
+            self._parse_long()
+        else:
+            self._begin_call(self._body.only())
+
+    def _parse_long(self) -> None:
+        """Parse a long body, but with auth enabled only for a user."""
+        credentials, refusal = self._services.credentials, None
+        if credentials is not None:
+            who = credentials.identify(self.owner, self.headers)
+            if not isinstance(who, Unapplied):
+                refusal = who if isinstance(who, Failure) else None if who.name else USER_EMPTY
+            elif self.now_ms < self._token_due_ms:
+                self._long[self] = None
+                return
+            else:
+                refusal = INVALID_AUTH_TOKEN
+        self._token_due_ms = 0
+        self._long.pop(self, None)
+        if refusal is not None:
+            self._refuse(*refusal)
+        else:
             # As long as this takes, the loop gets its turns between those of the helper thread.
             boundary = self._services.boundary
             self._in_thread(*boundary.job(Entrance.GATEWAY, self._body.only, self._parsed))
-        else:
-            self._begin_call(self._body.only())
 
     def _parsed(self, message: object) -> None:
         if message is FAILED:
@@ -160,6 +193,9 @@ class Exchange:
             return
         if isinstance(message, WrongJsonError):
             self._refuse(INVALID_ARGUMENT, str(message))
+            return
+        if isinstance(message, TooManyValuesError):
+            self._refuse(RESOURCE_EXHAUSTED, str(message))
             return
         assert isinstance(message, bytes), "INV-JOB-RESULT"
         if len(message) > self._message_bytes_max:
@@ -181,19 +217,27 @@ class Exchange:
     def _pass_on(self) -> None:
         """Pass on complete messages of a stream: some now, the others in the next turns."""
         self._is_reading = False
+        last_bytes = self._body.held_bytes - BYTES_PER_TURN
         for _ in range(MESSAGES_PER_TURN):
             # The call may have ended with an error that is not written yet.
             if self._writer is None or self.state is None:
                 return
-            message = self._body.next()
+            try:
+                message = self._body.next()
+            except TooManyValuesError as error:
+                self._refuse(RESOURCE_EXHAUSTED, str(error))
+                return
             if message is None:
                 # As in etcd, what cannot be parsed ends the requests, not the answers.
                 if self._is_received:
                     self._services.half_closed(self, self)
                 return
             self._services.message(self, self, message)
-        self._is_reading = True
-        self._long[self] = None
+            if self._body.held_bytes < last_bytes:
+                break
+        if self._writer is not None:
+            self._is_reading = True
+            self._long[self] = None
 
     def _refuse_size(self, size: int) -> None:
         limit = self._message_bytes_max
@@ -314,6 +358,9 @@ class Exchange:
         return has_moved is not False
 
     def _pump(self) -> bool:
+        if self._token_due_ms:
+            self._parse_long()
+            return not self._token_due_ms
         if self._is_reading:
             self._pass_on()
             if not self._answers:

@@ -12,18 +12,18 @@ import json
 import re
 from collections.abc import Callable, Mapping
 from functools import cache
+from sys import maxsize
 from typing import Any, Final, NoReturn
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
 
-from net.gateway.syntax import fault_of
+from net.gateway.syntax import JsonSyntaxError, end_of
 
 _SPACE: Final = re.compile(r"[ \t\r\n]*").match
-_TOKEN: Final = re.compile(
-    r'[ \t\r\n,:]*([{}\[\]]|"[^"\\]*(?:\\.[^"\\]*)*"|[-+.0-9eE]+|true|false|null)'
-).match
-"""The next token of valid JSON, behind separators."""
+_TOKEN: Final = re.compile(r'[ \t\r\n,:]*([{}\[\]"]|[-+.0-9eE]+|true|false|null)').match
+"""The next token of valid JSON, behind separators; of a string only the first quote."""
+_has_surrogate: Final = re.compile("[\ud800-\udfff]").search
 _NUMBER: Final = re.compile(r"(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([-+]?[0-9]+))?").fullmatch
 _DIGITS_MAX: Final = 20
 """A number with more digits is out of range."""
@@ -37,33 +37,25 @@ class WrongJsonError(Exception):
 
 
 class MalformedJsonError(WrongJsonError):
-    """The JSON is malformed, or not complete. The text is found out when it is asked for."""
-
-    def __str__(self) -> str:
-        text, at = self.args
-        return fault_of(text, at)
+    """The JSON is malformed, or not complete."""
 
 
-def _no_number(name: str) -> NoReturn:
-    raise ValueError(name)
-
-
-_valid_until: Final = json.JSONDecoder(parse_constant=_no_number).raw_decode
-
-
-def next_message(text: str, at: int, kind: type[Message]) -> tuple[Message, int] | None:
+def next_message(
+    text: str, at: int, kind: type[Message], values_max: int = maxsize
+) -> tuple[Message, int] | None:
     """Return the message whose JSON begins at `at` or after white space, and where it ends.
 
-    None if only white space is left. Raises WrongJsonError, also if the value is not complete.
+    None if only white space is left. Raises WrongJsonError, also if the value is not complete, and
+    TooManyValuesError.
     """
     found = _SPACE(text, at)
     begin = at if found is None else found.end()
     if begin == len(text):
         return None
     try:
-        _, end = _valid_until(text, begin)
-    except (ValueError, RecursionError) as error:
-        raise MalformedJsonError(text, begin) from error
+        end = end_of(text, begin, values_max)
+    except JsonSyntaxError as error:
+        raise MalformedJsonError(str(error)) from None
     message = kind()
     _Reader(text[begin:end]).message(message, DEPTH_MAX)
     return message, end
@@ -196,7 +188,9 @@ class _Reader:
         found = _TOKEN(self._text, self._at)
         assert found is not None, "the syntax is valid"
         self._from, self._at = found.span(1)
-        return found[1]
+        if found[1] == '"':
+            self._at = end_of(self._text, self._from)
+        return self._text[self._from : self._at]
 
     def _peek(self) -> str:
         found = _TOKEN(self._text, self._at)
@@ -205,16 +199,13 @@ class _Reader:
 
     def _skip(self) -> None:
         """Skip the next value, whatever it holds."""
-        begin = self._at
-        while self._text[begin] in " \t\r\n:":
-            begin += 1
-        _, self._at = _valid_until(self._text, begin)
+        self._at = end_of(self._text, self._text.index(":", self._at) + 1)
 
     def _string(self, token: str) -> str:
         if "\\" not in token:
             return token[1:-1]
         text: str = json.loads(token)
-        if any("\ud800" <= sign <= "\udfff" for sign in text):
+        if _has_surrogate(text):
             raise WrongJsonError(
                 f"proto: syntax error (line {self._position(self._from)}): invalid escape code in "
                 "string"

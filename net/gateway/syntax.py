@@ -1,38 +1,61 @@
-"""Where JSON breaks off or goes wrong, in the words of Go's encoding/json, which etcd answers with.
+"""Checks JSON, with the words of Go's encoding/json for its faults, which etcd answers with.
 
-Only called for a text that Python's parser has refused, or that it accepts and Go does not.
+One pass, without recursion, and without building the value: time is linear in the text, memory in
+its depth.
 """
 
 from __future__ import annotations
 
 import re
+from sys import maxsize
 from typing import Final
 
 _after_spaces: Final = re.compile(r"[ \t\r\n]*").match
-_after_plain: Final = re.compile(r'[^"\\\x00-\x1f]*').match
+_after_plain: Final = re.compile(
+    r'(?:[^"\\\x00-\x1f]+|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}){0,512}'
+).match
+"""Part of a string. The engine keeps memory for each repetition, so their number has a limit."""
 _after_digits_from: Final = re.compile(r"[0-9]*").match
 _DIGITS: Final = frozenset("0123456789")
 _HEX: Final = frozenset("0123456789abcdefABCDEF")
 _LITERALS: Final = {"t": "true", "f": "false", "n": "null"}
 UNEXPECTED_END: Final = "unexpected EOF"
+NESTING_MAX: Final = 10_000
+"""As in Go."""
 
 
-class _Fault(Exception):
+class JsonSyntaxError(Exception):
     """The sentence about the first error."""
 
 
-def fault_of(text: str, at: int) -> str:
-    """Return what is wrong with the JSON value that begins at `at`."""
+class TooManyValuesError(Exception):
+    """A JSON text has more values than its reader takes."""
+
+    def __init__(self, values_max: int) -> None:
+        super().__init__(f"the JSON has more than {values_max} values")
+
+
+def end_of(text: str, at: int, values_max: int = maxsize, nesting_max: int = NESTING_MAX) -> int:
+    """Return the end of the value that begins at `at`, or after white space.
+
+    Raises JsonSyntaxError and TooManyValuesError.
+    """
     try:
-        _scan(text, at)
-    except _Fault as fault:
-        return str(fault)
+        return _scan(text, at, values_max, nesting_max)
     except IndexError:
-        return UNEXPECTED_END
-    return "exceeded max depth"  # All other texts that Python refuses are nested too deeply.
+        raise JsonSyntaxError(UNEXPECTED_END) from None
 
 
-def _scan(text: str, at: int) -> None:
+def fault_of(text: str, at: int) -> str:
+    """Return what is wrong with the JSON value that begins at `at`; "" if nothing is."""
+    try:
+        end_of(text, at)
+    except JsonSyntaxError as fault:
+        return str(fault)
+    return ""
+
+
+def _scan(text: str, at: int, values_max: int, nesting_max: int) -> int:
     """Go through one value; `inside` has the closing brackets that are due.
 
     An IndexError means that the text ends within the value.
@@ -40,6 +63,7 @@ def _scan(text: str, at: int) -> None:
     inside: list[str] = []
     is_key_due = False
     is_first = False
+    values = 0
     while True:
         at = _after_space(text, at)
         sign = text[at]
@@ -55,7 +79,11 @@ def _scan(text: str, at: int) -> None:
             at += 1
             is_key_due = is_first = False
             continue
+        elif (values := values + 1) > values_max:
+            raise TooManyValuesError(values_max)
         elif sign in "{[":
+            if len(inside) == nesting_max:
+                raise _wrong(sign, "exceeded max depth")
             inside.append("}" if sign == "{" else "]")
             is_key_due, is_first = sign == "{", True
             at += 1
@@ -73,7 +101,7 @@ def _scan(text: str, at: int) -> None:
             inside.pop()
             at += 1
         if not inside:
-            return
+            return at
         at += 1
 
 
@@ -98,22 +126,21 @@ def _after_scalar(text: str, at: int) -> int:
 
 
 def _after_string(text: str, at: int) -> int:
-    while True:
-        found = _after_plain(text, at + 1)
-        at = at + 1 if found is None else found.end()
-        sign = text[at]
-        if sign == '"':
-            return at + 1
-        if sign != "\\":
-            raise _wrong(sign, "in string literal")
+    at += 1
+    while (found := _after_plain(text, at)) is not None and found.end() > at:
+        at = found.end()
+    sign = text[at]
+    if sign == '"':
+        return at + 1
+    if sign != "\\":
+        raise _wrong(sign, "in string literal")
+    at += 1
+    if text[at] != "u":
+        raise _wrong(text[at], "in string escape code")
+    at += 1
+    while text[at] in _HEX:
         at += 1
-        if text[at] == "u":
-            for digit_at in range(at + 1, at + 5):
-                if text[digit_at] not in _HEX:
-                    raise _wrong(text[digit_at], "in \\u hexadecimal character escape")
-            at += 4
-        elif text[at] not in '"\\/bfnrt':
-            raise _wrong(text[at], "in string escape code")
+    raise _wrong(text[at], "in \\u hexadecimal character escape")
 
 
 def _after_number(text: str, at: int) -> int:
@@ -140,8 +167,8 @@ def _after_digits(text: str, at: int, where: str) -> int:
     return at if found is None else found.end()
 
 
-def _wrong(sign: str, where: str) -> _Fault:
-    return _Fault(f"invalid character {_quoted(sign)} {where}")
+def _wrong(sign: str, where: str) -> JsonSyntaxError:
+    return JsonSyntaxError(f"invalid character {_quoted(sign)} {where}")
 
 
 def _quoted(sign: str) -> str:

@@ -153,7 +153,7 @@ def _field(field: FieldDescriptor, value: object) -> str:
     if field.name in _VALUES and isinstance(value, bytes | str):
         return f"{field.name}_size:{len(value)}"
     if isinstance(value, bytes):
-        return f"{field.name}:{_quoted(value)}"
+        return f"{field.name}:{_quoted(value[:SUMMARY_CHARS_MAX])}"
     if field.enum_type is not None and isinstance(value, int):
         known = field.enum_type.values_by_number.get(value)
         return f"{field.name}:{known.name if known is not None else value}"

@@ -136,7 +136,7 @@ class ThreadDialler:
         return OpenSocket(sock, info, self.adopt)
 
     def _check(self, url: str, scheme: str, host: str) -> None:
-        if scheme not in (*_SECURE, "http", "unix"):
+        if scheme not in (*_SECURE, "http", "unix") or not url.isprintable():
             raise DialError(f"unsupported peer URL {url}")
         if scheme in _SECURE:
             if self.context is None:

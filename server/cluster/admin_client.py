@@ -127,7 +127,11 @@ def ask_whole(
 ) -> Reply:
     """Return a member's answer with its headers. Raises ReachError, RefusedError."""
     body = None if fields is None else json.dumps(fields).encode()
-    connection = _Connection(place, timeout_s)
+    try:
+        connection = _Connection(place, timeout_s)
+    except (ValueError, http.client.HTTPException) as fault:
+        # The member list has what any client gave it.
+        raise ReachError(f"{place.url!a} is not a URL that can be dialled.") from fault
     try:
         connection.request(method, path, body)
         if answer_s is not None:
@@ -187,6 +191,8 @@ class _Connection(http.client.HTTPConnection):
         self._scheme = parts.scheme
         self._path = place.url.partition("://")[2]
         host = parts.hostname or "localhost"
+        if self._scheme != "unix":
+            host.encode("idna")  # As the resolver will: it raises ValueError for a wrong name.
         super().__init__(host, parts.port or 0, timeout=timeout_s)
 
     def connect(self) -> None:

@@ -103,8 +103,9 @@ def info_text(node: NodeInfo) -> str:
 
 
 def cluster_text(nodes: Sequence[NodeInfo]) -> str:
-    """Return cluster.yaml."""
-    items = [info_text(node).replace("\n", "\n  ").rstrip(" ") for node in nodes]
+    """Return cluster.yaml, without members whose peer URL gives no address that it can hold."""
+    listed = [node for node in nodes if _can_be_read(node.address)]
+    items = [info_text(node).replace("\n", "\n  ").rstrip(" ") for node in listed]
     return "".join(f"- {item}" for item in items) or "[]\n"
 
 
@@ -125,7 +126,15 @@ def host_port(address: str) -> tuple[str, int]:
 
 
 def _scalar(address: str) -> str:
-    return f"'{address}'" if address.startswith("[") else address
+    is_plain = address[:1].isalnum() and all(each.isalnum() or each in "._-:" for each in address)
+    return address if is_plain else "'" + address.replace("'", "''") + "'"
+
+
+def _can_be_read(address: str) -> bool:
+    try:
+        return address.isprintable() and _address(CLUSTER, address) == address
+    except DqliteFileError:
+        return False
 
 
 def _own_address(name: str, fields: Mapping[str, object]) -> str:

@@ -196,7 +196,13 @@ def _existing(name: str) -> str:
 def _cluster(data_dir: str) -> tuple[NodeInfo, ...]:
     if not _exists(data_dir, dqlite.CLUSTER):
         return ()
-    return dqlite.read_cluster(_text(data_dir, dqlite.CLUSTER))
+    try:
+        return dqlite.read_cluster(_text(data_dir, dqlite.CLUSTER))
+    except DqliteFileError:
+        # Older releases wrote any peer URL into it. A member that has run writes it anew.
+        if is_begun(data_dir):
+            return ()
+        raise
 
 
 def _pair(config: Config, read: Reader) -> TlsOptions | None:

@@ -139,6 +139,12 @@ def _corruption(facts: Facts) -> Iterator[Finding]:
             "The alarm CORRUPT has stopped the cluster, but no member raised it: a move does so.",
             "Let `trine move` complete, or undo the move as docs/MOVING.md says.",
         )  # fmt: skip
+    for kind in sorted({each.kind for each in facts.alarms} - {"NOSPACE", "CORRUPT"}):
+        yield Finding(
+            "warning", "alarm",
+            f"A client has raised an alarm of the unknown type {kind}, which fails /health.",
+            "Run `etcdctl alarm disarm`.",
+        )  # fmt: skip
 
 
 def _quota(facts: Facts) -> Iterator[Finding]:

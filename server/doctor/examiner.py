@@ -12,7 +12,7 @@ from typing import Final
 import trio
 
 from core.model.members import MemberRole
-from core.model.operations import AlarmKind
+from core.model.operations import alarm_name
 from core.mvcc.usage import history_bytes, uncompacted_revisions
 from net.event_loop.driver import Driver
 from net.peers.hello import Contact
@@ -68,15 +68,12 @@ class Examiner:
                 self._members = await self._ask_all()
                 self._asked_s = trio.current_time()
         node, state = self._driver.node, self._driver.node.state
-        kinds = {each.value: each.name for each in AlarmKind}
         return Facts(
             cluster=f"{self._cluster_id:x}",
             examiner=f"{node.config.member_id:x}",
             clock_s=int(time.time()),
             members=self._members,
-            alarms=tuple(
-                Alarm(kinds.get(kind, "UNKNOWN"), f"{by:x}") for by, kind in sorted(state.alarms)
-            ),
+            alarms=tuple(Alarm(alarm_name(kind), f"{by:x}") for by, kind in sorted(state.alarms)),
             revision=state.revision,
             uncompacted_revisions=uncompacted_revisions(state),
             keys=state.index.key_count,

@@ -89,7 +89,7 @@ class Member(NamedTuple):
 
 
 class Alarm(NamedTuple):
-    """NOSPACE or CORRUPT, and the id for which it was raised."""
+    """NOSPACE, CORRUPT or the number of an unknown kind, and the id for which it was raised."""
 
     kind: str
     member: str

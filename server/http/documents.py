@@ -7,13 +7,18 @@ WrongRequestError. IDs are hexadecimal text, because JSON parsers round large nu
 from __future__ import annotations
 
 import json
+import re
 from http import HTTPStatus
 from typing import Any, Final, cast
 
+from net.gateway.syntax import JsonSyntaxError, TooManyValuesError, end_of
 from net.transport.http1 import Http1Request, Http1Response
 from server.configuration.clustering import KnownMember
 
 JSON: Final = "application/json"
+VALUES_MAX: Final = 1_000
+NESTING_MAX: Final = 16
+_NO_CHARACTER: Final = re.compile("[\0\ud800-\udfff]")
 Fields = dict[str, Any]  # JSON, as it comes
 
 
@@ -64,8 +69,12 @@ def error_of(response: Http1Response) -> str:
 def body_of(request: Http1Request) -> Fields:
     """Return the object that a request carries. Raises WrongRequestError."""
     try:
-        fields: object = json.loads(request.body)
-    except (ValueError, RecursionError) as error:
+        text = request.body.decode()
+        end_of(text, 0, VALUES_MAX, NESTING_MAX)
+        fields: object = json.loads(text)
+    except TooManyValuesError as error:
+        raise WrongRequestError(str(error)) from error
+    except (ValueError, JsonSyntaxError) as error:
         raise WrongRequestError("the body is not JSON") from error
     if not isinstance(fields, dict):
         raise WrongRequestError("the body is not JSON object")
@@ -77,7 +86,7 @@ def text_in(fields: Fields, name: str) -> str:
     value = fields.get(name)
     if not isinstance(value, str):
         raise WrongRequestError(f"{name} is missing or not text")
-    return value
+    return _checked(name, value)
 
 
 def id_of(fields: Fields) -> int:
@@ -99,4 +108,11 @@ def urls_of(fields: Fields) -> tuple[str, ...]:
     urls = cast("list[object]", value)  # of JSON, as above
     if not all(isinstance(url, str) for url in urls):
         raise WrongRequestError("peerURLs is not a list of text")
-    return tuple(map(str, urls))
+    return tuple(_checked("peerURLs", str(url)) for url in urls)
+
+
+def _checked(name: str, text: str) -> str:
+    """Return a text that UTF-8, protobuf and C strings can hold; JSON can spell others."""
+    if _NO_CHARACTER.search(text):
+        raise WrongRequestError(f"{name} has a NUL, or half of a surrogate pair")
+    return text

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import attrs
 
 from core.management.tables import Backup
-from core.model.operations import AlarmKind
+from core.model.operations import alarm_name
 from net.etcd.port import ClientPort
 from net.etcd.services import Services
 from net.event_loop.driver import Driver
@@ -184,7 +184,7 @@ class HttpEndpoint:
         driver = self._driver
         alarms = sorted({kind for _, kind in driver.node.state.alarms})
         facts = health.Facts(
-            alarms=tuple(AlarmKind(kind).name for kind in alarms),
+            alarms=tuple(map(alarm_name, alarms)),
             has_leader=bool(driver.engine.role.leader),
             is_learner=driver.node.membership.is_mute(driver.node.state),
             linearizable_error=linearizable_error,
@@ -266,9 +266,7 @@ class HttpEndpoint:
         backups_s = (row.time for row in state.management.rows(Backup))
         metrics.backup_last_success_s = max([metrics.backup_own_success_s, *backups_s])
         metrics.lease_renewed_total = metrics.rpc[RENEWALS].sent
-        metrics.alarms = {
-            (member, AlarmKind(kind).name): 1 for member, kind in sorted(state.alarms)
-        }
+        metrics.alarms = {(member, alarm_name(kind)): 1 for member, kind in sorted(state.alarms)}
 
 
 def _with(response: Http1Response, headers: tuple[tuple[str, str], ...]) -> Http1Response:

@@ -143,7 +143,7 @@ class TrustService:
         # This member comes first: it is known to run.
         places = self._parts.copy().places()
         places = [(url, self._keeper.own_key) for url in self._parts.config.advertise_peer] + [
-            (url, key) for url, key in places if key != self._keeper.own_key
+            (url, key) for url, key in places if key != self._keeper.own_key and _is_for_tokens(url)
         ]
         authority = fingerprint(self._authority.key.public_key())
         token = JoinToken(name, secret, row.expires, authority, tuple(places))
@@ -252,6 +252,15 @@ def _claim(fields: Fields) -> tuple[str, str, tuple[str, ...]]:
     if not is_signed(key, claim_of(secret, urls), text_in(fields, "signature")):
         raise TrustError("the request is not signed by the key that it names")
     return hash_of(secret), fingerprint(key), tuple(sorted(urls))
+
+
+def _is_for_tokens(url: str) -> bool:
+    """Whether a token can name a URL. The member list may have any that a client gave it."""
+    try:
+        host_and_port(url)
+    except TrustError:
+        return False
+    return True
 
 
 def _name(fields: Fields) -> str:

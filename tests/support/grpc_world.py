@@ -28,6 +28,7 @@ from net.http2.limits import Http2Settings
 from net.observe.slow_requests import SlowLog
 from net.observe.telemetry import SILENT
 from net.pb import rpc_pb2 as pb
+from net.transport.boundary import NO_BOUNDARY, Boundary
 from net.transport.http1 import Http1Request
 from net.transport.listen import PeerInfo
 from tests.support.driver_world import CONFIG, DriverWorld
@@ -110,7 +111,13 @@ class InlineJobs:
 class GrpcWorld:
     """One member's client port, and its clients."""
 
-    def __init__(self, directory: Path, config: NodeConfig = CONFIG, build: str = "") -> None:
+    def __init__(
+        self,
+        directory: Path,
+        config: NodeConfig = CONFIG,
+        build: str = "",
+        boundary: Boundary = NO_BOUNDARY,
+    ) -> None:
         self.inner = DriverWorld(directory, config=config).lead()
         driver = self.inner.driver
         self.metrics = self.inner.driver.metrics
@@ -130,8 +137,13 @@ class GrpcWorld:
             build=build,
         )
         self.services = Services(
-            self.metrics, self.maintenance, txn_ops_max=128, watch_jitter_ms_max=0
+            self.metrics,
+            self.maintenance,
+            txn_ops_max=128,
+            watch_jitter_ms_max=0,
+            boundary=boundary,
         )
+        self.maintenance.auth.passwords.boundary = boundary
         self.port = ClientPort(
             driver,
             self.services,

@@ -124,3 +124,26 @@ def test_keys_that_cannot_be_used_are_refused_by_what_is_wrong(tmp_path: Path) -
             JwtTokens(wrong)
     with pytest.raises(FileNotFoundError):
         JwtTokens(JwtSettings("RS256", str(tmp_path / "absent")))
+
+
+@pytest.mark.parametrize("header", [b"[" * 5001, b'{"a":' * 33, "[".encode("utf-16-le") * 3000])
+def test_a_deep_header_is_refused_before_it_is_parsed(header, tmp_path, monkeypatch) -> None:
+    tokens = JwtTokens(settings(tmp_path, "HS256"), Clock())
+    monkeypatch.delattr(jwt, "decode")
+    assert tokens.identity(jwt.utils.base64url_encode(header).decode() + ".e30.AAAA") is None
+
+
+@pytest.mark.parametrize(
+    ("claims", "identity"),
+    [
+        ('"ann","revision":1e20', Identity("ann", 2**64 - 1)),
+        ('"ann","revision":' + "9" * 400, Identity("ann", 2**64 - 1)),
+        *((f'"ann","revision":{each}', None) for each in ("-1", "1e999", "NaN", "true")),
+        ('"ann","revision":1,"exp":NaN', None),
+        ('"\\ud800","revision":1', None),
+    ],
+    ids=lambda value: str(value)[:30],
+)
+def test_signed_claims_fit_a_command_or_are_refused(claims, identity, tmp_path) -> None:
+    text = jwt.api_jws.PyJWS().encode(f'{{"username":{claims}}}'.encode(), SHARED, "HS256")
+    assert JwtTokens(settings(tmp_path, "HS256"), Clock()).identity(text) == identity

@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 
 from net.gateway.gateway import Gateway
+from net.observe.telemetry import SILENT
+from net.transport.boundary import Boundary
 from net.transport.http1 import Http1Request, Http1Response
 from net.transport.listen import PeerInfo
 from tests.support.grpc_world import GrpcWorld, put
@@ -142,3 +144,50 @@ def test_a_long_answer_that_is_dropped_ends_with_an_error(asking: Asking) -> Non
     answer.pending_bytes = 0
     asking.settle()
     assert (json.loads(answer.body)["error"]["code"], answer.is_whole) == (8, True)
+
+
+def listing(count: int) -> bytes:
+    return b'{"key":"aw==","x":[' + b"0," * count + b"0]}"
+
+
+@pytest.mark.parametrize(("path", "limit"), [("/v3/watch", 2_000), ("/v3/kv/range", 65_536)])
+def test_json_with_too_many_values_is_refused(asking: Asking, path: str, limit: int) -> None:
+    exchange, answer = asking.begin(path)
+    exchange.receive(listing(limit))
+    exchange.received()
+    asking.settle()
+    assert (answer.status, asking.world.services.watch_calls) == (429, {})
+    assert f'"message":"the JSON has more than {limit} values"'.encode() in answer.body
+
+
+@pytest.mark.parametrize(
+    ("token", "status", "text"),
+    [(None, 400, "user name is empty"), (b"x", 401, "invalid auth token"),
+     (b"x.99999", 401, "invalid auth token")],
+)  # fmt: skip
+def test_a_long_body_is_not_parsed_without_a_user(asking: Asking, token, status, text) -> None:
+    world = asking.world
+    world.services.credentials = world.maintenance.auth.credentials
+    exchange, answer = asking.begin("/v3/kv/range")
+    exchange.headers = {b"token": token} if token else {}
+    exchange.receive(listing(3_000)[:-1] + b"malformed")
+    exchange.received()
+    asking.gateway.pump()
+    assert answer.is_whole == (token != b"x.99999"), "its login may still be applied"
+    world.now_ms += 5_000
+    asking.gateway.pump()
+    assert (answer.status, json.loads(answer.body)["message"]) == (status, f"etcdserver: {text}")
+    assert not asking.gateway.is_converting
+
+
+def test_a_fault_in_a_long_answer_ends_it_with_an_error(asking: Asking, monkeypatch) -> None:
+    asking.world.services.boundary = Boundary(SILENT, {})
+    asking.world.connect().call("/etcdserverpb.KV/Put", put(b"k", b"v" * 100_000))
+    pieces = ("[" * size for size in (20_000, None))
+    monkeypatch.setattr("net.gateway.exchange.pieces_of", lambda *_: pieces)
+    exchange, answer = asking.begin("/v3/kv/range")
+    exchange.receive(b'{"key":"aw=="}')
+    exchange.received()
+    asking.settle()
+    assert json.loads(answer.body.splitlines()[1])["error"]["code"] == 13
+    assert (answer.is_whole, asking.gateway.is_converting) == (True, False)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import random
+import tracemalloc
 
 import pytest
 from hypothesis import given, strategies as st
@@ -16,7 +17,7 @@ from net.gateway.answers import text_of
 from net.gateway.body import Body
 from net.gateway.requests import WrongJsonError, next_message
 from net.gateway.syntax import fault_of
-from net.pb import rpc_pb2 as pb
+from net.pb import auth_pb2, rpc_pb2 as pb
 from tests.support.arbitrary_messages import arbitrary
 
 MiB = 1 << 20
@@ -79,3 +80,36 @@ def test_the_messages_of_a_stream_may_be_cut_anywhere() -> None:
             while (message := body.next()) is not None:
                 found.append(message)
         assert (found, body.held_bytes) == (wanted, 0)
+
+
+@pytest.mark.parametrize("depth", [900, 990, 9_999])
+def test_an_unknown_field_may_be_as_deep_as_in_go(depth: int) -> None:
+    text = '{"x":' + "[" * depth + "]" * depth + ',"limit":1}'
+    assert next_message(text, 0, pb.RangeRequest) == (pb.RangeRequest(limit=1), len(text))
+
+
+def test_deeper_json_is_refused() -> None:
+    assert fault_of("[" * 10_001, 0) == "invalid character '[' exceeded max depth"
+
+
+def test_a_string_of_escapes_takes_memory_in_proportion() -> None:
+    body = Body(auth_pb2.AuthRoleAddRequest)
+    body.take(b'{"name":"' + b"\\n" * 100_000 + b'"}')
+    tracemalloc.start()
+    message = body.only()
+    peak_bytes = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert auth_pb2.AuthRoleAddRequest.FromString(message).name == "\n" * 100_000
+    assert peak_bytes < 5 * body.held_bytes
+
+
+def test_a_message_of_a_stream_is_parsed_once_however_it_is_cut(monkeypatch) -> None:
+    parsed = []
+    monkeypatch.setattr(
+        "net.gateway.body.next_message", lambda *given: parsed.append(1) or next_message(*given)
+    )
+    body, found = Body(pb.LeaseKeepAliveRequest), []
+    for byte in b'{"x":"' + b'}\\"' * 1_500 + b'","ID":1}{wrong}{"ID":2}':
+        body.take(bytes([byte]))
+        found.append(body.next())
+    assert (set(found), len(parsed)) == ({None, b"\x08\x01"}, 2)

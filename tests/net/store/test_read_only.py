@@ -72,7 +72,7 @@ def test_a_connection_that_could_write_does_not(statement, tmp_path):
         ("VALUES(1) /* ; */; PRAGMA query_only = 0", ONE_STATEMENT),
         ("PRAGMA user_version(9)", ONLY_QUERIES),
         ("SELECT '\ud800'", "the statement, or SQLite's answer, is not valid UTF-8"),
-        ("SELECT '\0'", "unrecognized token: \"'\""),
+        ("SELECT '\0'", 'unrecognized token: "\'"'),
     ],
 )
 def test_a_refusal_is_a_sentence_in_both_databases(directory, database, statement, sentence):

@@ -140,3 +140,9 @@ def test_a_member_is_written_with_its_first_address() -> None:
 def test_an_address_has_two_parts() -> None:
     assert host_port("[::1]:29001") == ("::1", 29001)
     assert host_port("h.example:1") == ("h.example", 1)
+
+
+def test_cluster_yaml_can_be_read_whatever_peer_urls_are_stored() -> None:
+    good = [NodeInfo(1, each) for each in ("*a:1", "!a:1", "'a:1", "{a}:1", "&a:1", "\xe9:1")]
+    bad = [NodeInfo(2, each) for each in ("a\n:1", "u@a:1", "a:1?x", "a:1#x", "a\0:1", "")]
+    assert read_cluster(cluster_text([*bad, *good])) == tuple(good)

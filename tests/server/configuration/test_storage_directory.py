@@ -158,6 +158,13 @@ def test_a_later_start_reads_info(tmp_path: Path) -> None:
     assert (config.joining, config.initial_cluster_existing) == (None, False)
 
 
+def test_a_cluster_yaml_that_an_older_release_has_spoilt_stops_no_member(tmp_path: Path) -> None:
+    where = directory(tmp_path, info_yaml=INFO, cluster_yaml="- ID: 7\n  Address: a\n  :1\n")
+    assert "cluster.yaml" in refused(where)[0], "a member that has yet to join needs it"
+    (tmp_path / "format").write_text("")
+    assert adopted(where).joining is None
+
+
 def test_an_update_moves_the_member(tmp_path: Path) -> None:
     where = directory(tmp_path, info_yaml=INFO, update_yaml="Address: 127.0.0.9:1\n")
     (tmp_path / "format").touch()
