@@ -122,7 +122,7 @@ class _Commands(click.Group):
 
 
 def _command_first(args: list[str]) -> list[str]:
-    """Move put, get, del or watch to the front: etcdctl takes its flags before the command too."""
+    """Move put, get, del or watch to the front: as for etcdctl, flags may stand before it."""
     place = 0
     while place < len(args) and args[place].startswith("-"):
         word = args[place]
