@@ -15,12 +15,15 @@ its own: the number of its root page, or a leaf *inline* if the bucket is small.
 All numbers are little-endian. Keys are never empty.
 """
 
+from array import array
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
+from operator import lt
 from struct import Struct, error, iter_unpack, pack, unpack_from
 from typing import Final
 
 from net.disk import File
+from net.observe.excerpts import excerpt
 from net.store.errors import StoreError
 
 MAGIC: Final = 0xED0CDAED
@@ -45,6 +48,7 @@ The kernel would write gigabytes of unsynced pages at once, and delay every writ
 """
 
 Pair = tuple[bytes, bytes]
+_Leaf = tuple[list[bytes], list[bytes]]
 
 
 class Writer:
@@ -170,7 +174,10 @@ class _Branches:
 
 
 class Reader:
-    """Reads a file that does not change. Raises StoreError wherever it is damaged."""
+    """Reads a file that does not change. Raises StoreError wherever it is damaged.
+
+    No page and no byte of a page may be in use twice, so reading all buckets is linear in the file.
+    """
 
     def __init__(self, file: File) -> None:
         self._file = file
@@ -185,10 +192,14 @@ class Reader:
             raise StoreError(
                 f"{file.path} is cut short: {file.size_bytes()} bytes of {self.size_bytes}"
             )
+        self._parents = array("q", [0]) * pages
+        """For each page that was read, the reference that led to it: see `_leaves`."""
         self.buckets: dict[bytes, bytes] = {}
         """The value that stands for each bucket, by name, in order."""
-        for names, values in self._leaves(root, 0, _IS_BUCKET):
+        leaves = self._leaves(root, 1, 0, _IS_BUCKET)
+        for names, values in self._ordered(leaves, b"the root bucket"):
             self.buckets.update(zip(names, values, strict=True))
+        self._ranks = {name: rank for rank, name in enumerate(self.buckets, 1)}
 
     def leaves(self, bucket: bytes) -> Iterator[tuple[list[bytes], list[bytes]]]:
         """Yield the keys and values of a bucket, one leaf page at a time, in order.
@@ -201,20 +212,25 @@ class Reader:
         if len(value) < _BUCKET.size:
             raise self._damage("the root bucket")
         root, _ = _BUCKET.unpack_from(value)
-        before = b""
-        leaves = self._leaves(root, 0, 0) if root else [self._inline(value[_BUCKET.size :])]
-        for keys, values in leaves:
-            if keys:
-                # Also ends a walk through pages that name each other.
-                if keys[0] <= before or keys != sorted(keys):
-                    raise self._damage(f"the order of keys in {bucket.decode(errors='replace')}")
-                before = keys[-1]
-                yield keys, values
+        if root:
+            yield from self._ordered(self._leaves(root, -self._ranks[bucket], 0, 0), bucket)
+        else:
+            yield from self._ordered([self._inline(value[_BUCKET.size :])], bucket)
 
     def items(self, bucket: bytes) -> Iterator[Pair]:
         """Yield the pairs of a bucket in order."""
         for keys, values in self.leaves(bucket):
             yield from zip(keys, values, strict=True)
+
+    def _ordered(self, leaves: Iterable[_Leaf], bucket: bytes) -> Iterator[_Leaf]:
+        """Yield the leaves that have keys; refuse keys that do not ascend."""
+        before = b""
+        for keys, values in leaves:
+            if keys:
+                if keys[0] <= before or not all(map(lt, keys, keys[1:])):
+                    raise self._damage(f"the order of keys in {excerpt(bucket)}")
+                before = keys[-1]
+                yield keys, values
 
     def _places(self) -> Iterator[int]:
         """Yield where a meta may be: the second is at the page size, which only a meta tells."""
@@ -233,23 +249,29 @@ class Reader:
         (told,) = _SUM.unpack_from(data, _FACTS.size)
         if magic != MAGIC or version != _VERSION or told != _fnv(data[: _FACTS.size]):
             return None
+        if not _PAGE_BYTES_MIN <= page_bytes <= _PAGE_BYTES_MAX or at not in (0, page_bytes):
+            return None
         return transaction, page_bytes, root, pages
 
-    def _leaves(
-        self, number: int, depth: int, flags: int
-    ) -> Iterator[tuple[list[bytes], list[bytes]]]:
-        """Yield the leaves under a page whose elements all have these flags."""
-        page, kind, count = self._page(number)
+    def _leaves(self, number: int, parent: int, depth: int, flags: int) -> Iterator[_Leaf]:
+        """Yield the leaves under a page whose elements all have these flags.
+
+        `parent` tells the reference to the page from all others: the offset of a branch's element
+        in the file, 1 for the meta, or the negative rank of a bucket.
+        """
+        page, kind, count = self._page(number, parent)
         if kind == _LEAF:
             yield self._pairs(page, count, flags, f"page {number}")
             return
-        if kind != _BRANCH or depth > _HEIGHT_MAX:
+        if kind != _BRANCH or not count or depth > _HEIGHT_MAX:
             raise self._damage(f"page {number}")
         end = _HEADER.size + _ELEMENT_BYTES * count
+        at = number * self._page_bytes
         for _, _, child in iter_unpack("<IIQ", page[_HEADER.size : end]):
-            yield from self._leaves(child, depth + 1, flags)
+            at += _ELEMENT_BYTES
+            yield from self._leaves(child, at, depth + 1, flags)
 
-    def _page(self, number: int) -> tuple[bytes, int, int]:
+    def _page(self, number: int, parent: int) -> tuple[bytes, int, int]:
         """Return a page with what belongs to it, its kind and its number of elements."""
         at, size = number * self._page_bytes, self._page_bytes
         if at + size > self.size_bytes:
@@ -259,6 +281,10 @@ class Reader:
         size *= 1 + overflow
         if own != number or at + size > self.size_bytes:
             raise self._damage(f"page {number}")
+        for each in range(number, number + 1 + overflow):
+            if self._parents[each] not in (0, parent):
+                raise self._damage(f"page {each} is in use twice")
+            self._parents[each] = parent
         if overflow:
             page = self._file.read(at, size)
         if _HEADER.size + _ELEMENT_BYTES * count > size:
@@ -276,6 +302,8 @@ class Reader:
         self, page: bytes, count: int, flags: int, name: str
     ) -> tuple[list[bytes], list[bytes]]:
         fields = unpack_from(f"<{4 * count}I", page, _HEADER.size)
+        if _ELEMENT_BYTES * count + sum(fields[2::4]) + sum(fields[3::4]) > len(page):
+            raise self._damage(name)
         keys: list[bytes] = []
         values: list[bytes] = []
         place, end = _HEADER.size, 0

@@ -15,6 +15,7 @@ import socket
 from struct import Struct
 from typing import Final
 
+from net.observe.excerpts import excerpt
 from net.store.errors import StoreError
 
 _VERSION: Final = (1).to_bytes(8, "little")
@@ -44,10 +45,12 @@ class DqliteNode:
     def dump(self, database: str, path: str) -> None:
         """Write a database to a new file, and its WAL beside it."""
         self._ask(_DUMP, _padded(database), _FILES)
+        due = {"", "-wal"}
         for _ in range(self._number()):
             suffix = self._text().removeprefix(database)
-            if suffix not in ("", "-wal"):
-                raise StoreError(f"{self._name} sent an unknown file: {database}{suffix}")
+            if suffix not in due:
+                raise StoreError(f"{self._name} sent an unknown file: {excerpt(database + suffix)}")
+            due.remove(suffix)
             size = self._number()
             with open(path + suffix, "xb") as file:
                 for at in range(0, size, _PIECE_BYTES):
@@ -61,7 +64,7 @@ class DqliteNode:
         _, answered, _, _ = _HEADER.unpack(self._take(_HEADER.size))
         if answered == _FAILURE:
             self._number()
-            raise StoreError(f"{self._name} refused the request: {self._text()}")
+            raise StoreError(f"{self._name} refused the request: {excerpt(self._text(), 400)}")
         if answered != expected:
             raise StoreError(f"{self._name} does not answer as dqlite does")
 

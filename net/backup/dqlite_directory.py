@@ -17,7 +17,7 @@ Source: dqlite v1.18 src/fsm.c, src/command.c, src/raft/uv_snapshot.c (behaviour
 import os
 import re
 import struct
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterable, Sequence
 from contextlib import contextmanager
 from io import BytesIO
 from typing import Any, BinaryIO, Final, NamedTuple, cast
@@ -34,6 +34,10 @@ _VOTER, _SPARE = 1, 2
 _PIECE_BYTES: Final = 1 << 20
 _WAL_HEADER_BYTES, _FRAME_HEADER_BYTES = 32, 24
 _PAGE_BYTES_MAX: Final = 1 << 16
+_TEXT_BYTES_MAX: Final = 4096
+_DATABASES_MAX: Final = 4096
+_UNWRITTEN_BYTES_MAX: Final = 64 << 20
+"""How much larger than all that was written a copy may be: SQLite need not write free pages."""
 
 
 class Node(NamedTuple):
@@ -55,6 +59,7 @@ class Replica:
         self._directory = directory
         self._database = database.encode()
         self._path = path
+        self._written_bytes = 0
         self._term, self._index, snapshot = _newest_snapshot(directory)
         self._snapshot_index = self._index
         with open(path, "wb") as copy:
@@ -92,12 +97,15 @@ class Replica:
         version, count = _numbers(snapshot, "<QQ")
         if version != FORMAT:
             raise ValueError(f"unknown format {version}")
+        if count > _DATABASES_MAX:
+            raise ValueError(f"it claims {count} databases")
         for _ in range(count):
             name = _text(snapshot, 8)
             file_bytes, wal_bytes = _numbers(snapshot, "<QQ")
             if name == self._database:
                 copy.writelines(_pieces(snapshot, file_bytes))
-                _apply_wal(snapshot, wal_bytes, copy)
+                self._written_bytes += file_bytes
+                self._write(_pages_of_wal(snapshot, wal_bytes), copy)
             else:
                 for _ in _pieces(snapshot, file_bytes + wal_bytes):
                     continue
@@ -115,8 +123,16 @@ class Replica:
                 if version != FORMAT:
                     raise ValueError(f"unknown format {version}")
                 if kind == _TRANSACTION and _text(data, 8) == self._database:
-                    _apply_transaction(data, copy)
+                    self._write(_pages_of_transaction(data), copy)
         self._index, self._term = entry.number, entry.term
+
+    def _write(self, pages: Iterable[tuple[int, bytes]], copy: BinaryIO) -> None:
+        for number, page in pages:
+            self._written_bytes += len(page)
+            if not 0 < number * len(page) <= self._written_bytes + _UNWRITTEN_BYTES_MAX:
+                raise ValueError(f"it has a page {number}")
+            copy.seek((number - 1) * len(page))
+            copy.write(page)
 
 
 def _newest_snapshot(directory: str) -> tuple[int, int, str]:
@@ -150,32 +166,27 @@ def _parsing(what: str) -> Generator[None]:
         raise StoreError(f"{what} is damaged: {fault}") from fault
 
 
-def _apply_transaction(command: BinaryIO, copy: BinaryIO) -> None:
+def _pages_of_transaction(command: BinaryIO) -> list[tuple[int, bytes]]:
+    """Return numbers and pages, in the order of the file."""
     is_commit, count, page_bytes = _numbers(command, "<12xB3xIH2x")
     if not is_commit:
         raise ValueError("it has a part of a transaction")
-    for number in _numbers(command, f"<{count}Q"):
-        _write_page(copy, number, _take(command, page_bytes or _PAGE_BYTES_MAX))
+    numbers = _numbers(command, f"<{count}Q")
+    pages = {number: _take(command, page_bytes or _PAGE_BYTES_MAX) for number in numbers}
+    return sorted(pages.items())
 
 
-def _apply_wal(wal: BinaryIO, size_bytes: int, copy: BinaryIO) -> None:
-    """Write the pages of a WAL; dqlite's has whole transactions only."""
+def _pages_of_wal(wal: BinaryIO, size_bytes: int) -> Generator[tuple[int, bytes]]:
+    """Yield numbers and pages of a WAL; dqlite's has whole transactions only."""
     if not size_bytes:
         return
     (page_bytes,) = _numbers(wal, ">8xI20x")
     count, rest = divmod(size_bytes - _WAL_HEADER_BYTES, _FRAME_HEADER_BYTES + page_bytes)
-    if rest or page_bytes > _PAGE_BYTES_MAX:
+    if rest or count < 0 or page_bytes > _PAGE_BYTES_MAX:
         raise ValueError("its WAL ends within a page")
     for _ in range(count):
         (number,) = _numbers(wal, ">I20x")
-        _write_page(copy, number, _take(wal, page_bytes))
-
-
-def _write_page(copy: BinaryIO, number: int, page: bytes) -> None:
-    if not number:
-        raise ValueError("it has a page 0")
-    copy.seek((number - 1) * len(page))
-    copy.write(page)
+        yield number, _take(wal, page_bytes)
 
 
 def _nodes_of_snapshot(path: str) -> list[Node]:
@@ -200,6 +211,8 @@ def _nodes(configuration: BinaryIO) -> list[Node]:
 def _text(file: BinaryIO, word_bytes: int) -> bytes:
     words = [_take(file, word_bytes)]
     while b"\0" not in words[-1]:
+        if len(words) * word_bytes > _TEXT_BYTES_MAX:
+            raise ValueError("a name has no end")
         words.append(_take(file, word_bytes))
     return b"".join(words).partition(b"\0")[0]
 

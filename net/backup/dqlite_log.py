@@ -131,7 +131,11 @@ def _read(
     while any(head := _at(file, at, _BATCH.size)):
         header_sum, data_sum, count = _BATCH.unpack(head.ljust(_BATCH.size, b"\0"))
         header = _at(file, at + _WORD_BYTES, _WORD_BYTES + min(count, _ENTRIES_MAX) * _ENTRY.size)
-        if not count or checksum(header) != header_sum:
+        if (
+            not count
+            or len(header) != _WORD_BYTES + count * _ENTRY.size
+            or checksum(header) != header_sum
+        ):
             raise _BadBatch(file, at, at)
         described: list[tuple[int, int, int]] = list(_ENTRY.iter_unpack(header[_WORD_BYTES:]))
         begin = at + _WORD_BYTES + len(header)
@@ -161,4 +165,7 @@ def _is_blank(file: BinaryIO, at: int) -> bool:
 
 
 def _at(file: BinaryIO, offset: int, size: int) -> bytes:
+    """Return bytes of a file. `pread` allocates all that it is asked for, before it reads."""
+    if size > _BLOCK_BYTES:
+        size = max(0, min(size, os.fstat(file.fileno()).st_size - offset))
     return os.pread(file.fileno(), size, offset)

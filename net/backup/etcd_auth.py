@@ -4,9 +4,20 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from core.auth.rights import Permission
-from core.auth.users import FIRST_REVISION, Auth, Role, Row, User, from_rows, rows
+from core.auth.users import (
+    FIRST_REVISION,
+    ROOT,
+    Auth,
+    BrokenAuthError,
+    Role,
+    Row,
+    User,
+    from_rows,
+    rows,
+)
 from core.management.database import without_management
 from net.backup.bbolt import Pair
+from net.backup.source import COUNTER_MAX
 from net.pb import storage_pb2
 
 _ENABLED, _REVISION = b"authEnabled", b"authRevision"
@@ -36,9 +47,11 @@ def table_of(
 ) -> Sequence[Row]:
     """Return Trine's rows of the pairs of auth and the values of the others.
 
-    Raises DecodeError and UnicodeDecodeError.
+    Raises BrokenAuthError, DecodeError and UnicodeDecodeError.
     """
     revision = int.from_bytes(state.get(_REVISION, b""), "big")
+    if revision > COUNTER_MAX:
+        raise BrokenAuthError("the auth revision is too large")
     auth = Auth(is_enabled(state), max(revision, FIRST_REVISION))
     for role in map(storage_pb2.Role.FromString, roles):
         name = role.name.decode()
@@ -48,7 +61,11 @@ def table_of(
         name = user.name.decode()
         no_password = user.options.no_password
         auth.users[name] = User(name, user.password, no_password, tuple(user.roles))
-    return rows(auth)
+    if auth.enabled and not (ROOT in auth.users and auth.users[ROOT].is_root):
+        raise BrokenAuthError("auth is enabled, but no user root has the role root")
+    table = rows(auth)
+    from_rows(table)  # A member must be able to load them.
+    return table
 
 
 def _role_pair(role: Role) -> Pair:

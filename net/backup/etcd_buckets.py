@@ -16,10 +16,11 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from struct import Struct, error
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 from google.protobuf.message import DecodeError, Message
 
+from core.auth.users import BrokenAuthError
 from core.model.limits import LEASE_TTL_S_MAX
 from core.model.members import Member, MemberRole, Table, from_rows, rows
 from core.model.operations import ALARM_KIND_MAX
@@ -29,7 +30,9 @@ from core.mvcc.state import NOT_COMPACTED
 from net.backup import etcd_auth
 from net.backup.bbolt import Pair, Reader, Writer
 from net.backup.facts import STORAGE_VERSION
+from net.backup.source import COUNTER_MAX
 from net.disk import File
+from net.observe.excerpts import excerpt
 from net.pb import kv_pb2, rpc_pb2 as pb, storage_pb2
 from net.store.batch import AuthRow, ChangeRow, unsigned
 from net.store.errors import StoreError
@@ -38,6 +41,8 @@ _REVISION: Final = Struct(">QcQ")
 _TOMBSTONE_BYTES: Final = _REVISION.size + 1
 _CONSISTENT_INDEX, _TERM = b"consistent_index", b"term"
 _SCHEDULED, _FINISHED = b"scheduledCompactRev", b"finishedCompactRev"
+_ID_MAX: Final = (1 << 64) - 1
+_CAUSE_CHARACTERS_MAX: Final = 200
 T = TypeVar("T", bound=Message)
 _parse = kv_pb2.KeyValue.FromString
 
@@ -161,14 +166,14 @@ class Database:
         self._path = file.path
         self.is_auth_enabled = etcd_auth.is_enabled(dict(self.reader.items(b"auth")))
         meta = dict(self.reader.items(b"meta"))
-        self.version = meta.get(b"storageVersion", b"").decode(errors="replace")
+        self.version = excerpt(meta.get(b"storageVersion", b""))
         """The version of the buckets, such as 3.6.0; "" if etcd 3.5 or older wrote them."""
-        self.index = _number(meta, _CONSISTENT_INDEX)
+        self.index = self._number(meta, _CONSISTENT_INDEX)
         """The last log entry that it contains."""
-        self.term = _number(meta, _TERM)
-        self.finished = _number(meta, _FINISHED)
+        self.term = self._number(meta, _TERM)
+        self.finished = self._number(meta, _FINISHED)
         """The revision up to which compacted rows are deleted."""
-        self._compact_revision = max(_number(meta, _SCHEDULED), self.finished)
+        self._compact_revision = max(self._number(meta, _SCHEDULED), self.finished)
         self._revision = max(1, self._compact_revision)
         self._raised_to = 0
         self._count = 0
@@ -179,18 +184,20 @@ class Database:
         numbers: dict[bytes, int] = {}
         attached = self._attached = {}
         previous = numbers.get
-        unpack = _REVISION.unpack_from
+        unpack = _revision_of
         number = main = 0
         try:
             for places, values in self.reader.leaves(b"key"):
                 rows: list[ChangeRow] = []
                 for place, value in zip(places, values, strict=True):
-                    main, _, sub = unpack(place)
+                    main, sub = unpack(place)
                     if not value:
                         self._raised_to = main
                         continue
                     change = _parse(value)
                     key = change.key
+                    if not key or main < 2:
+                        raise ValueError(f"revision {main} has no key, or lies before the first")
                     number += 1
                     before = previous(key, 0)
                     if len(place) == _TOMBSTONE_BYTES:
@@ -203,11 +210,15 @@ class Database:
                         elif attached:
                             attached.pop(key, None)
                         create, version = change.create_revision, change.version
+                        if not (
+                            0 < create <= main == change.mod_revision and 0 < version <= COUNTER_MAX
+                        ):
+                            raise ValueError(f"the numbers of revision {main} are impossible")
                         row = number, main, sub, key, create, version, before, lease, 0
                         rows.append((*row, change.value))
                     numbers[key] = number
                 yield rows
-        except (DecodeError, error) as broken:
+        except (DecodeError, ValueError) as broken:
             raise self._damage("key", broken) from broken
         self._count = number
         self._revision = max(self._revision, main)
@@ -223,8 +234,8 @@ class Database:
                     live.discard(_parse(value).key)
                 else:
                     live.add(_parse(value).key)
-            main: int = _REVISION.unpack_from(places[-1])[0]
-        except (DecodeError, error) as broken:
+            main, _ = _revision_of(places[-1])
+        except (DecodeError, ValueError) as broken:
             raise self._damage("key", broken) from broken
         return main
 
@@ -254,7 +265,10 @@ class Database:
     def _leases(self) -> Iterator[tuple[int, int]]:
         for _, value in self.reader.items(b"lease"):
             lease = self._parsed(storage_pb2.Lease, value)
-            yield lease.ID, lease.TTL
+            if not lease.ID:
+                raise self._damage("Lease", ValueError("one has the id 0"))
+            # etcd before 3.3 granted any TTL.
+            yield lease.ID, min(max(lease.TTL, 1), LEASE_TTL_S_MAX)
 
     def _alarms(self) -> list[tuple[int, int]]:
         found = (self._parsed(pb.AlarmMember, key) for key, _ in self.reader.items(b"alarm"))
@@ -269,25 +283,25 @@ class Database:
         )
         try:
             return etcd_auth.table_of(state, roles, users)
-        except (DecodeError, UnicodeDecodeError) as broken:
+        except (BrokenAuthError, DecodeError, UnicodeDecodeError) as broken:
             raise self._damage("users", broken) from broken
 
     def members(self) -> Table:
         """Return the members as rows of Trine's table."""
-        members: dict[int, Member] = {}
         try:
-            for _, value in self.reader.items(b"members"):
-                told = json.loads(value)
-                role = MemberRole.STAND_BY if told.get("isLearner") else MemberRole.VOTER
-                peers, clients = (
-                    tuple(told.get(name) or ()) for name in ("peerURLs", "clientURLs")
-                )
-                member = Member(told["id"], told.get("name", ""), peers, clients, role)
-                members[member.id] = member
-            removed = [int(each, 16) for each, _ in self.reader.items(b"members_removed")]
-        except (ValueError, KeyError, TypeError, AttributeError) as broken:
+            found = (_member_of(value) for _, value in self.reader.items(b"members"))
+            members = {member.id: member for member in found}
+            removed = {_id_of(int(each, 16)) for each, _ in self.reader.items(b"members_removed")}
+            return rows(members, removed)
+        except (ValueError, RecursionError, error) as broken:  # The last: over 65,535 URLs.
             raise self._damage("members", broken) from broken
-        return rows(members, removed)
+
+    def _number(self, meta: Mapping[bytes, bytes], name: bytes) -> int:
+        """Return a number of the bucket `meta`: of a revision the main one; 0 if there is none."""
+        number = int.from_bytes(meta.get(name, b"")[:8], "big")
+        if number > COUNTER_MAX:
+            raise self._damage("meta", ValueError(f"{name.decode()} is {number}"))
+        return number
 
     def _parsed(self, kind: type[T], data: bytes) -> T:
         try:
@@ -298,9 +312,40 @@ class Database:
         return message
 
     def _damage(self, where: str, cause: Exception) -> StoreError:
-        return StoreError(f"{self._path} is damaged, in its {where}: {cause}")
+        why = excerpt(str(cause), _CAUSE_CHARACTERS_MAX)
+        return StoreError(f"{self._path} is damaged, in its {where}: {why}")
 
 
-def _number(meta: Mapping[bytes, bytes], name: bytes) -> int:
-    """Return a number of the bucket `meta`: of a revision the main one; 0 if there is none."""
-    return int.from_bytes(meta.get(name, b"")[:8], "big")
+def _revision_of(place: bytes) -> tuple[int, int]:
+    """Return main and sub revision in a key of the bucket `key`. Raises ValueError."""
+    if place[_REVISION.size :] in (b"", b"t") and len(place) >= _REVISION.size:
+        main, mark, sub = _REVISION.unpack_from(place)
+        if mark == b"_" and main <= COUNTER_MAX and sub <= COUNTER_MAX:
+            return main, sub
+    raise ValueError(f"{place[:_TOMBSTONE_BYTES].hex()} is no revision")
+
+
+def _member_of(value: bytes) -> Member:
+    """Return the member in a value of the bucket `members`. Raises ValueError, RecursionError."""
+    parsed: object = json.loads(value)
+    if not isinstance(parsed, dict):
+        raise ValueError("a member is no JSON object")
+    told = cast("dict[str, object]", parsed)
+    role = MemberRole.STAND_BY if told.get("isLearner") else MemberRole.VOTER
+    (name,) = _texts_of([told.get("name", "")])
+    peers, clients = (_texts_of(told.get(each) or []) for each in ("peerURLs", "clientURLs"))
+    return Member(_id_of(told.get("id")), name, peers, clients, role)
+
+
+def _id_of(value: object) -> int:
+    if type(value) is not int or not 0 <= value <= _ID_MAX:
+        raise ValueError("an id is no number of 64 bits")
+    return value
+
+
+def _texts_of(value: object) -> tuple[str, ...]:
+    items = cast("list[object]", value) if isinstance(value, list) else [None]
+    texts = tuple(each for each in items if isinstance(each, str))
+    if len(texts) != len(items):
+        raise ValueError("a name or URL is no text")
+    return texts

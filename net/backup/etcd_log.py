@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 from google.protobuf.message import DecodeError
 
 from core.model.crc32c import crc32c
+from net.backup.source import COUNTER_MAX
 from net.disk import Disk
 from net.pb import storage_pb2
 from net.pb.storage_pb2 import Entry, Record
@@ -59,24 +60,37 @@ def read(disk: Disk, directory: str, after: int) -> Log:
     crc = 0
     for path in paths:
         frames, crc = _checked(_frames(disk, path), crc, path, is_last=path == paths[-1])
-        for record in frames:
-            if record.type == _METADATA:
-                metadata.ParseFromString(record.data)
-            elif record.type == _STATE:
-                state.ParseFromString(record.data)
-            elif record.type == _ENTRY:
-                entry = Entry.FromString(record.data)
-                # A new leader replaces entries that it does not have.
-                while entries and entries[-1].Index >= entry.Index:
-                    entries.pop()
-                if entry.Index > after:
-                    entries.append(entry)
+        try:
+            for record in frames:
+                if record.type == _METADATA:
+                    metadata.ParseFromString(record.data)
+                elif record.type == _STATE:
+                    state.ParseFromString(record.data)
+                elif record.type == _ENTRY:
+                    _enter(entries, Entry.FromString(record.data), after)
+        except (DecodeError, ValueError) as broken:
+            raise StoreError(f"{path} is damaged: {broken}") from broken
+    if not metadata.NodeID or not metadata.ClusterID:
+        raise StoreError(f"{paths[0]} is damaged: it names no member and cluster")
     if entries and entries[0].Index != after + 1:
         raise StoreError(
             f"{directory} begins at entry {entries[0].Index}, the database ends at {after}: "
             "files of two directories were mixed"
         )
     return Log(metadata.NodeID, metadata.ClusterID, state.commit, entries)
+
+
+def _enter(entries: list[Entry], entry: Entry, after: int) -> None:
+    """Append an entry if it lies after an index. Raises ValueError."""
+    if max(entry.Index, entry.Term) > COUNTER_MAX:
+        raise ValueError(f"an entry has index {entry.Index} and term {entry.Term}")
+    # A new leader replaces entries that it does not have.
+    while entries and entries[-1].Index >= entry.Index:
+        entries.pop()
+    if entries and entry.Index != entries[-1].Index + 1:
+        raise ValueError(f"entry {entries[-1].Index + 1} is missing")
+    if entry.Index > after:
+        entries.append(entry)
 
 
 def _files(disk: Disk, directory: str, after: int) -> list[str]:

@@ -1,9 +1,10 @@
 """etcd as a source: a snapshot, a copied database, or the data directory of a stopped member."""
 
 import os.path
+import re
 from base64 import b64decode
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from hashlib import sha256
 from typing import Any, Final
@@ -22,8 +23,10 @@ from core.model.operations import (
     Compact,
     LeaseGrant,
     LeaseRevoke,
+    Put,
+    Txn,
 )
-from core.mvcc.loading import Facts, load
+from core.mvcc.loading import BrokenStateError, Facts, load
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
 from net.backup import etcd_log
@@ -33,6 +36,7 @@ from net.disk import Disk, DiskLocked, File, hold
 from net.etcd.auth import change_of
 from net.etcd.decode import delete_command, put_command, txn_command
 from net.etcd.passwords import COST_DEFAULT, hash_of
+from net.observe.excerpts import excerpt
 from net.pb import auth_pb2, rpc_pb2 as pb
 from net.pb.storage_pb2 import ConfChange, Entry, InternalRaftRequest
 from net.store import seal
@@ -43,6 +47,8 @@ DATABASE: Final = "member/snap/db"
 """Where the database is in a data directory."""
 LOG: Final = "member/wal"
 _NORMAL: Final = 0
+_SECOND_API: Final = re.compile(rb"\x08[\x80-\xff]{0,9}[\x00-\x7f]\x12")
+"""An id and a method begin a request of etcd's second API, by which 3.5 keeps its members."""
 
 
 class EtcdFile:
@@ -81,6 +87,7 @@ class EtcdDirectory:
         """`log`: where the write-ahead log is, if etcd ran with --wal-dir."""
         path = os.path.join(directory, DATABASE)
         log = log or os.path.join(directory, LOG)
+        self._directory = directory
         with ExitStack() as opened:
             try:
                 opened.callback(hold(path, alone=False).release)
@@ -100,16 +107,27 @@ class EtcdDirectory:
             self.digest = known.digest()
             self._opened = opened.pop_all()
         self.scrubbed = self.database.finished
-        self._directory = directory
         self._facts: Facts | None = None
 
     @property
     def member_ids(self) -> set[int]:
         """The members of its cluster, with those that only the end of the log names."""
         members, _ = from_rows(self.database.members())
-        changes = (entry for entry in self.log.entries if entry.Type != _NORMAL)
-        named = {ConfChange.FromString(entry.Data).NodeID for entry in changes}
-        return {self.log.member_id, *members, *named}
+        named = {self.log.member_id, *members}
+        for entry in self.log.entries:
+            if entry.Type != _NORMAL:
+                with self._parsing(entry):
+                    named.add(ConfChange.FromString(entry.Data).NodeID)
+        return named
+
+    @contextmanager
+    def _parsing(self, entry: Entry) -> Generator[None]:
+        try:
+            yield
+        except (DecodeError, ValueError) as broken:
+            raise StoreError(
+                f"entry {entry.Index} of the log of {self._directory} is damaged: {broken}"
+            ) from broken
 
     def _committed(self) -> Sequence[Entry]:
         """Return the entries that count: a member alone has committed its whole log."""
@@ -123,7 +141,11 @@ class EtcdDirectory:
         yield from self.database.rows()
         self._facts = self.database.facts()
         if self._entries:
-            state, _ = load(self._facts, self.database.rows())
+            try:
+                state, _ = load(self._facts, self.database.rows())
+            except BrokenStateError as broken:
+                why = excerpt(str(broken))
+                raise StoreError(f"the database of {self._directory} is damaged: {why}") from broken
             yield self._apply(state)
             self._facts = evolve(
                 self._facts,
@@ -147,7 +169,8 @@ class EtcdDirectory:
         counts = PageCounts()
         rows: list[ChangeRow] = []
         for entry in self._entries:
-            command = self._command(entry)
+            with self._parsing(entry):
+                command = self._command(entry)
             if command is None:
                 continue
             for sub, change in enumerate(
@@ -162,16 +185,22 @@ class EtcdDirectory:
         return rows
 
     def _command(self, entry: Entry) -> Command | None:
-        """Return what an entry does to the data; None for elections, members and versions."""
+        """Return what an entry does to the data; None for elections, members and versions.
+
+        Raises DecodeError and ValueError.
+        """
         if entry.Type != _NORMAL or not entry.Data:
             return None
         try:
             request = InternalRaftRequest.FromString(entry.Data)
         except DecodeError:
-            return None  # A request of etcd's second API, by which 3.5 keeps members and versions.
+            if _SECOND_API.match(entry.Data):
+                return None
+            raise
         if request.v2:
             return None
         command = _command_of(request)
+        _require_possible(command)
         if command is None or not request.header.username:
             return command
         return AuthenticatedCommand(request.header.username, request.header.auth_revision, command)
@@ -186,6 +215,18 @@ def _command_of(request: InternalRaftRequest) -> Command | None:
         if request.HasField(name):
             return convert(getattr(request, name))
     return None
+
+
+def _require_possible(command: object) -> None:
+    """Raise ValueError for what etcd refuses before its log, and the state machine cannot apply."""
+    if isinstance(command, Put) and not command.key:
+        raise ValueError("it puts an empty key")
+    if isinstance(command, Txn):
+        operations: Sequence[object] = (*command.success, *command.failure)
+        for operation in operations:
+            if operation is None:
+                raise ValueError("its transaction has an empty operation")
+            _require_possible(operation)
 
 
 def _alarm(request: pb.AlarmRequest) -> Command | None:

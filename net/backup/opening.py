@@ -63,9 +63,8 @@ def kind_of(path: str, disk: Disk) -> Kind:
     is_ours = reserved == bytes((connection.RESERVE_SIZE,)) or application == schema.APPLICATION_ID
     if is_ours or not header.startswith(_SQLITE):
         return Kind.TRINE
-    with disk_errors(path):
-        if is_kines(path):
-            return Kind.KINE
+    if is_kines(path):
+        return Kind.KINE
     raise StoreError(f"{path} is an SQLite database of another program")
 
 

@@ -8,7 +8,7 @@ instead of missing changes (kube-apiserver lists again).
 """
 
 import os.path
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from hashlib import sha256
 
@@ -21,7 +21,7 @@ from net.backup.opening import open_source, verified
 from net.backup.source import Source
 from net.disk import Disk, RealDisk
 from net.store import connection, files, meta, schema, seal
-from net.store.batch import Identity, Meta, Note, signed
+from net.store.batch import ChangeRow, Identity, Meta, Note, signed
 from net.store.encrypted_disk import vfs_of
 from net.store.errors import StoreError, disk_errors
 from net.store.installing import install as install
@@ -135,7 +135,8 @@ def write_store(
     """Write a source's data as generation 1 of a directory, durably; return its facts.
 
     `facts` is called once the rows are read. Members are left out, and alarms unless `has_alarms`:
-    they are those of another cluster. `written` gets the number of rows after each chunk.
+    they are those of another cluster. `written` gets the number of rows after each chunk. Raises
+    StoreError, and leaves no file, if a revision above the compact one has no row.
     """
     path = files.state_path(directory, 1)
     vfs = vfs_of(disk, vfs)
@@ -146,8 +147,10 @@ def write_store(
             database = connection.plain(path, vfs=vfs)
             try:
                 database.run("BEGIN IMMEDIATE")
+                history = _History()
                 for rows in source.rows():
                     database.run_each(_INSERT_CHANGE, rows)
+                    history.add(rows)
                     written(len(rows))
                 known = source.facts()
                 database.run_each("INSERT INTO lease VALUES(?,?,?)", known.leases)
@@ -155,7 +158,9 @@ def write_store(
                 if has_alarms:
                     alarms = [(signed(member), kind) for member, kind in known.alarms]
                     database.run_each("INSERT INTO alarm VALUES(?,?)", alarms)
-                meta.write(database, facts(), before=None)
+                made = facts()
+                history.require_whole(made, source.name)
+                meta.write(database, made, before=None)
                 database.run("COMMIT")
             finally:
                 database.close()
@@ -163,6 +168,29 @@ def write_store(
     except BaseException:
         files.sweep(disk, path)
         raise
+
+
+class _History:
+    """The newest revisions that all have rows. A member starts only if none of its own lacks."""
+
+    def __init__(self) -> None:
+        self._first, self._last = 2, 1
+
+    def add(self, rows: Sequence[ChangeRow]) -> None:
+        last = self._last
+        for row in rows:
+            if row[1] > last + 1:
+                self._first = row[1]
+            last = row[1]
+        self._last = last
+
+    def require_whole(self, facts: Meta, name: str) -> None:
+        missing = facts.revision if self._last < facts.revision else self._first - 1
+        if missing > max(facts.compact_revision, 1):
+            raise StoreError(
+                f"the source, {name}, is damaged: revision {missing} has no change. trine snapshot "
+                "restore --mark-compacted takes the keys that it still has"
+            )
 
 
 def meta_of(source: Source, identity: Identity, founders: bytes) -> Meta:

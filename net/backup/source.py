@@ -2,13 +2,15 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import Protocol
+from typing import Final, Protocol
 
 from core.mvcc.loading import Facts
 from net.store.batch import ChangeRow, Note
 from net.store.errors import StoreError
 
 NO_NOTES: Mapping[str, Note] = MappingProxyType({})
+COUNTER_MAX: Final = 1 << 62
+"""A revision, version, index or term above this is damage. Each must go on counting in an int64."""
 
 
 class OvertakenError(StoreError):

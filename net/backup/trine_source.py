@@ -9,6 +9,7 @@ from net.disk import Disk
 from net.store import connection, meta, moved, schema
 from net.store.batch import ChangeRow, Note
 from net.store.errors import StoreError
+from net.store.foreign import columns_of, foreign_errors
 
 _CHUNK: Final = 512
 
@@ -27,13 +28,17 @@ class TrineFile:
                 found = moved.survey(disk, path)
                 if found.moved and not found.damaged:
                     self._database.ignore_seals()
-            self.schema_version = schema.schema_version(self._database)
-            if self.schema_version != schema.SCHEMA_VERSION:
-                raise StoreError(
-                    f"{path} has schema {self.schema_version}, this program reads "
-                    f"{schema.SCHEMA_VERSION}: restore it with the release that wrote it"
-                )
-            known = meta.read(self._database)
+            with foreign_errors(path):
+                self.schema_version = schema.schema_version(self._database)
+                if self.schema_version != schema.SCHEMA_VERSION:
+                    raise StoreError(
+                        f"{path} has schema {self.schema_version}, this program reads "
+                        f"{schema.SCHEMA_VERSION}: restore it with the release that wrote it"
+                    )
+                for table in schema.TABLES:
+                    if not columns_of(self._database, table):
+                        raise StoreError(f"{path} is damaged: it has no table {table}")
+                known = meta.read(self._database)
         except BaseException:
             self._database.close()
             raise
@@ -42,11 +47,13 @@ class TrineFile:
 
     def rows(self) -> Iterator[Sequence[ChangeRow]]:
         """Yield the rows as they are stored, some at a time."""
-        return self._database.chunks("SELECT * FROM change ORDER BY number", _CHUNK)
+        with foreign_errors(self._database.path):
+            yield from self._database.chunks("SELECT * FROM change ORDER BY number", _CHUNK)
 
     def facts(self) -> Facts:
         """Return what there is besides the rows."""
-        return facts_in(self._database)
+        with foreign_errors(self._database.path):
+            return facts_in(self._database)
 
     def close(self) -> None:
         """Close the database."""

@@ -25,6 +25,8 @@ _UNIT_NS: Final = {
     "m": MINUTE_NS,
     "h": HOUR_NS,
 }
+_DIGITS_MAX: Final = 19
+"""Those of 2^63: a longer number is too large, and Go ignores the rest of a longer fraction."""
 _PART: Final = re.compile(r"([0-9]*)(?:\.([0-9]*))?(ns|us|µs|μs|ms|s|m|h)")
 
 
@@ -44,6 +46,9 @@ def parse(text: str) -> int | None:
             return None
         whole, fraction, unit = part.group(1), part.group(2) or "", part.group(3)
         if not whole and not fraction:
+            return None
+        whole, fraction = whole.lstrip("0"), fraction[:_DIGITS_MAX]
+        if len(whole) > _DIGITS_MAX:
             return None
         scale = _UNIT_NS[unit]
         total += int(whole or "0") * scale + int(fraction or "0") * scale // 10 ** len(fraction)

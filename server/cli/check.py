@@ -23,6 +23,7 @@ from net.backup import snapshot
 from net.backup.opening import Kind, has_hash, kind_of, open_source
 from net.disk import Disk, RealDisk
 from net.encryption.keys import KeyMissing
+from net.observe.excerpts import excerpt
 from net.store import check as store_check
 from net.store.encrypted_disk import keyring_of, require_store_keys
 from net.store.encrypted_file import BlockDamaged
@@ -115,8 +116,11 @@ def _of_others(path: str, disk: Disk) -> Iterator[Found]:
         with closing(open_source(path, disk, is_hashed=is_hashed)) as source:
             rows = list(source.rows())
             state, _ = load(source.facts(), rows)
-    except (StoreError, BrokenStateError) as fault:
+    except StoreError as fault:
         yield Found("data", str(fault), is_damage=True)
+        return
+    except BrokenStateError as fault:
+        yield Found("data", excerpt(str(fault)), is_damage=True)
         return
     what = f"{len(state.index.live)} keys at revision {state.revision}, with a consistent history"
     yield Found(source.name, what, is_damage=False)

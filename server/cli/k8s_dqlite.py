@@ -18,6 +18,7 @@ import click
 
 from net.backup.dqlite import DqliteNode
 from net.backup.dqlite_directory import Replica
+from net.observe.excerpts import excerpt
 from net.store.errors import StoreError
 from net.transport.tls import TlsConfigError, dialling_context
 from server.cluster.admin_client import shared_pair
@@ -28,6 +29,7 @@ from server.configuration.dqlite import (
     KEY,
     DqliteFileError,
     host_port,
+    is_address,
     read_info,
 )
 from server.configuration.text_file import TextFileError, read_text
@@ -76,9 +78,9 @@ def own_node(directory: str) -> tuple[int, str]:
 
 
 def listens(address: str) -> bool | None:
-    """Whether a node accepts connections; None if its machine does not say."""
+    """Whether a node accepts connections; None if its machine does not say. Raises StoreError."""
     try:
-        socket.create_connection(host_port(address), timeout=_PROBE_S).close()
+        socket.create_connection(_place(address), timeout=_PROBE_S).close()
     except ConnectionRefusedError:
         return False
     except OSError:
@@ -97,6 +99,13 @@ def replica_of(directory: str, number: int, to: str, *, is_running: bool) -> Rep
             "directory of a voter"
         )
     return replica
+
+
+def _place(address: str) -> tuple[str, int]:
+    """Return host and port of an address from dqlite's log, or from a node's answer."""
+    if not is_address(address):
+        raise StoreError(f'k8s-dqlite names a node "{excerpt(address)}", which is not host:port')
+    return host_port(address)
 
 
 def _replay(directory: str, number: int, to: str) -> None:
@@ -134,7 +143,7 @@ def _dump(directory: str, number: int, address: str, to: str) -> None:
 @contextmanager
 def _connected(directory: str, address: str) -> Generator[socket.socket]:
     """Connect to a node; with TLS if the directory has the pair that all nodes share."""
-    host, port = host_port(address)
+    host, port = _place(address)
     certificate = os.path.join(directory, CERTIFICATE)
     try:
         link = socket.create_connection((host, port), timeout=_TIMEOUT_S)

@@ -16,6 +16,7 @@ import attrs
 
 from core.model import limits
 from net.observe import duration
+from net.observe.excerpts import excerpt
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
 from server.configuration.authentication import Authentication, authentication, cost_notice
@@ -25,6 +26,7 @@ from server.configuration.encryption import Encryption, encryption
 from server.configuration.flags import Flag
 from server.configuration.ignored_flags import IN_EFFECT, REFUSED
 from server.configuration.logs import LogSettings, read_log_settings
+from server.configuration.numbers import whole
 from server.configuration.parsing import Reader, value_of
 from server.configuration.settings import Notice, Settings, flag_of
 from server.configuration.transport import client_tls
@@ -41,17 +43,18 @@ REQUEST_BYTES_MOST: Final = limits.REQUEST_BYTES_MOST
 TXN_OPS_MOST: Final = 1 << 20
 DAY_MS: Final = 24 * 3_600_000
 _INT64_MOST: Final = (1 << 63) - 1
+_SENTENCE_CHARACTERS_MAX: Final = 1000
 _NAME: Final = re.compile(r"[^\x00-\x20,=\x7f]+")
 _UNDECODED: Final = re.compile(r"[\ud800-\udfff]")
 """What Python makes of bytes of an argument that are not UTF-8."""
 
 
 class ConfigError(Exception):
-    """Invalid configuration; `sentences` has every error found."""
+    """Invalid configuration; `sentences` has every error found, each on one short line."""
 
     def __init__(self, sentences: Sequence[str]) -> None:
-        super().__init__("\n".join(sentences))
-        self.sentences = tuple(sentences)
+        self.sentences = tuple(excerpt(each, _SENTENCE_CHARACTERS_MAX) for each in sentences)
+        super().__init__("\n".join(self.sentences))
 
 
 @attrs.frozen
@@ -336,10 +339,11 @@ def _compaction(read: Reader) -> Compaction:
     text = read.text("auto-compaction-retention").strip()
     is_count = text.isascii() and text.isdecimal()
     if mode == "revision":
-        if not is_count or int(text) > _INT64_MOST:
+        count = whole(text, _INT64_MOST)
+        if count is None:
             read.wrong("auto-compaction-retention", "in revision mode, give a number of revisions")
             return None
-        return KeepRevisions(int(text)) if int(text) else None
+        return KeepRevisions(count) if count else None
     ns = duration.parse(f"{text}h" if is_count else text)
     if ns is None or ns < 0:
         read.wrong(

@@ -16,9 +16,11 @@ from typing import Final
 
 import yaml
 
+from net.observe.excerpts import excerpt
 from server.configuration.arguments import ConfigFileError, Setting, shown
 from server.configuration.flags import Flag, nearest
-from server.configuration.text_file import not_yaml
+from server.configuration.text_file import TextFileError
+from server.configuration.yaml_file import document
 
 _BLOCKS: Final[Mapping[str, Mapping[str, str]]] = {
     "client-transport-security": {
@@ -53,14 +55,15 @@ _BLOCKS: Final[Mapping[str, Mapping[str, str]]] = {
     "discovery-config": {"token": "discovery-token", "endpoints": "discovery-endpoints"},
 }
 _UNSET: Final = ("", "~", "null")
+_ORIGIN_CHARACTERS_MAX: Final = 400
 
 
 def read_config_file(text: str, path: str, flags: Mapping[str, Flag]) -> dict[str, Setting]:
     """Return the settings a configuration file gives, by name. Raises ConfigFileError."""
     try:
-        root: yaml.Node | None = yaml.compose(text, Loader=yaml.SafeLoader)
-    except yaml.YAMLError as fault:
-        raise ConfigFileError(not_yaml(path, text, fault)) from fault
+        root = document(text, path)
+    except TextFileError as fault:
+        raise ConfigFileError(str(fault)) from fault
     if root is None:
         return {}
     if not isinstance(root, yaml.MappingNode):
@@ -86,7 +89,7 @@ def _entries(mapping: yaml.MappingNode, path: str) -> Iterator[tuple[str, yaml.N
         if not isinstance(key, yaml.ScalarNode):
             raise ConfigFileError(f"{_place(path, key)}: the name of a setting must be text.")
         if key.value in seen:
-            raise ConfigFileError(f"{_place(path, key)}: {key.value} is given twice.")
+            raise ConfigFileError(f"{_place(path, key)}: {excerpt(key.value)} is given twice.")
         seen.add(key.value)
         yield key.value, value
 
@@ -114,7 +117,8 @@ def _add(
         text = _as_flag_text(node.value, flag)
     else:
         raise ConfigFileError(f"{_place(path, node)}: {name} takes one value, not settings.")
-    settings[name] = Setting(text, f"{name}: {shown(name, text)} ({_place(path, node)})")
+    quoted = excerpt(shown(name, text), _ORIGIN_CHARACTERS_MAX)
+    settings[name] = Setting(text, f"{name}: {quoted} ({_place(path, node)})")
 
 
 def _as_flag_text(text: str, flag: Flag) -> str:
@@ -126,6 +130,7 @@ def _as_flag_text(text: str, flag: Flag) -> str:
 
 
 def _unknown(name: str, known: Mapping[str, object], path: str, node: yaml.Node) -> str:
+    name = excerpt(name)
     near = nearest(name, known)
     hint = f' Did you mean "{near}"?' if near is not None and near != name else ""
     return f'{_place(path, node)}: no such setting: "{name}".{hint}'

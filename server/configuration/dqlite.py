@@ -18,8 +18,10 @@ from typing import Final, cast
 
 import attrs
 
+from net.observe.excerpts import excerpt
 from server.configuration.clustering import KnownMember
-from server.configuration.text_file import not_yaml
+from server.configuration.numbers import whole
+from server.configuration.text_file import TextFileError
 
 INIT, UPDATE, INFO, CLUSTER = "init.yaml", "update.yaml", "info.yaml", "cluster.yaml"
 FAILURE_DOMAIN, TUNING, JOIN = "failure-domain", "tuning.yaml", "join"
@@ -31,6 +33,8 @@ ROLES: Final = ("voter", "stand-by", "spare")
 _NODE_FIELDS: Final = ("ID", "Address", "Role")
 _UINT64_MOST: Final = (1 << 64) - 1
 _PORT_MOST: Final = 65_535
+_ADDRESS_CHARACTERS_MAX: Final = 262
+"""The longest name in the DNS, brackets and a port."""
 
 
 class DqliteFileError(Exception):
@@ -119,6 +123,18 @@ def node_of(member: KnownMember) -> NodeInfo:
     return NodeInfo(member.id, address_of(member.peer_urls), member.role)
 
 
+def is_address(text: str) -> bool:
+    """Whether a text is host:port, with a host that can be given to the resolver."""
+    host, _, port = text.rpartition(":")
+    if len(text) > _ADDRESS_CHARACTERS_MAX or not text.isprintable() or not whole(port, _PORT_MOST):
+        return False
+    try:
+        host_port(text)[0].encode("idna")
+    except UnicodeError:
+        return False
+    return bool(host) and not set(host) & set("/@ ") and (":" not in host or host[0] == "[")
+
+
 def host_port(address: str) -> tuple[str, int]:
     """Return the two parts of a checked address; IPv6 hosts without their brackets."""
     host, _, port = address.rpartition(":")
@@ -144,22 +160,25 @@ def _own_address(name: str, fields: Mapping[str, object]) -> str:
 
 
 def _address(name: str, value: object) -> str:
+    if isinstance(value, str) and is_address(value.strip()):
+        return value.strip()
+    raise DqliteFileError(f"{name}: {_shown(value)} is not an address: write host:port.")
+
+
+def _shown(value: object) -> str:
     if isinstance(value, str):
-        host, _, port = value.strip().rpartition(":")
-        is_port = port.isascii() and port.isdecimal() and 0 < int(port) <= _PORT_MOST
-        is_host = host and not set(host) & set("/@ ") and (":" not in host or host[0] == "[")
-        if is_port and is_host:
-            return value.strip()
-    raise DqliteFileError(f'{name}: "{value}" is not an address: write host:port.')
+        return f'"{excerpt(value)}"'
+    return "a list" if isinstance(value, list) else "a mapping"
 
 
 def _node(name: str, fields: Mapping[str, object]) -> NodeInfo:
     number, role = _whole(fields.get("ID", "0")), _whole(fields.get("Role", "0"))
     if number is None:
-        raise DqliteFileError(f'{name}: "{fields["ID"]}" is not an ID: write a whole number.')
+        raise DqliteFileError(f"{name}: {_shown(fields['ID'])} is not an ID: write a whole number.")
     if role is None or role >= len(ROLES):
         raise DqliteFileError(
-            f'{name}: "{fields["Role"]}" is not a Role: write 0 (voter), 1 (stand-by) or 2 (spare).'
+            f"{name}: {_shown(fields['Role'])} is not a Role: write 0 (voter), 1 (stand-by) or "
+            "2 (spare)."
         )
     return NodeInfo(number, _own_address(name, fields), role)
 
@@ -171,11 +190,13 @@ def _mapping(name: str, text: str, known: Sequence[str]) -> Mapping[str, object]
 def _checked(name: str, value: object, known: Sequence[str]) -> Mapping[str, object]:
     if not isinstance(value, dict):
         raise DqliteFileError(f"{name} has lines of the form {known[0]}: value.")
-    # The loader makes nothing but text, lists and mappings.
-    fields = {str(key): field for key, field in cast("dict[object, object]", value).items()}
+    # The loader makes nothing but text, lists, and mappings by text.
+    fields = cast("dict[str, object]", value)
     for key in fields:
         if key not in known:
-            raise DqliteFileError(f'{name}: no such field: "{key}"; it has {", ".join(known)}.')
+            raise DqliteFileError(
+                f"{name}: no such field: {_shown(key)}; it has {', '.join(known)}."
+            )
     return fields
 
 
@@ -188,18 +209,15 @@ def _list(value: object) -> list[object] | None:
 
 
 def _whole(value: object) -> int | None:
-    is_whole = isinstance(value, str) and value.isascii() and value.isdecimal()
-    number = int(str(value)) if is_whole else -1
-    return number if 0 <= number <= _UINT64_MOST else None
+    return whole(value, _UINT64_MOST) if isinstance(value, str) else None
 
 
 def _loaded(name: str, text: str) -> object:
     """Return the YAML document, with every scalar as the text in the file."""
     # Imported here, so that a start without such a file does not wait for it.
-    import yaml
+    from server.configuration.yaml_file import document, plain
 
     try:
-        value: object = yaml.load(text, Loader=yaml.BaseLoader)  # it makes text only
-    except yaml.YAMLError as fault:
-        raise DqliteFileError(not_yaml(name, text, fault)) from fault
-    return value
+        return plain(document(text, name))
+    except TextFileError as fault:
+        raise DqliteFileError(str(fault)) from fault

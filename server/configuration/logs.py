@@ -78,7 +78,7 @@ def _read_rotation(read: Reader) -> Rotation | None:
     advice = 'give JSON such as {"maxsize": 100, "maxage": 7, "maxbackups": 5}'
     try:
         given: object = json.loads(text)
-    except json.JSONDecodeError:
+    except (ValueError, RecursionError):  # Also thousands of digits, or of brackets.
         given = None
     if not isinstance(given, dict):
         read.wrong("log-rotation-config-json", advice)

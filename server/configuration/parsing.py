@@ -16,6 +16,7 @@ from net.observe import duration
 from net.transport.listen import ListenUrl
 from server.configuration.arguments import Setting
 from server.configuration.flags import Kind
+from server.configuration.numbers import whole
 from server.configuration.settings import ALL_FLAGS, Settings
 from server.configuration.urls import UrlError, advertised, listening
 
@@ -23,6 +24,9 @@ _T = TypeVar("_T")
 
 _TRUE: Final = frozenset({"1", "t", "T", "true", "TRUE", "True"})
 _FALSE: Final = frozenset({"0", "f", "F", "false", "FALSE", "False"})
+_UINT64_MOST: Final = (1 << 64) - 1
+_FAULTS_MAX: Final = 100
+"""A list may have an error in each of its entries."""
 
 
 def value_of(kind: Kind, text: str) -> object:
@@ -31,8 +35,8 @@ def value_of(kind: Kind, text: str) -> object:
     match kind:
         case "bool" if plain in _TRUE | _FALSE:
             return plain in _TRUE
-        case "number" if plain.removeprefix("-").isdecimal():
-            return int(plain)
+        case "number" if (number := _signed(plain)) is not None:
+            return number
         case "duration":
             ns = duration.parse(plain)
             return plain if ns is None else ns
@@ -63,7 +67,7 @@ class Reader:
 
     def fault(self, sentence: str) -> None:
         """Record an error, once."""
-        if sentence not in self.faults:
+        if len(self.faults) < _FAULTS_MAX and sentence not in self.faults:
             self.faults.append(sentence)
 
     def wrong(self, name: str, advice: str) -> None:
@@ -99,10 +103,9 @@ class Reader:
         default = int(ALL_FLAGS[name].default)
         if setting is None:
             return default
-        text = setting.text.strip()
-        digits = text.removeprefix("-")
-        if digits.isascii() and digits.isdecimal() and least <= int(text) <= most:
-            return int(text)
+        number = _signed(setting.text.strip())
+        if number is not None and least <= number <= most:
+            return number
         self.wrong(name, f"give a whole number from {least} to {most}")
         return default
 
@@ -144,6 +147,11 @@ class Reader:
             except UrlError as fault:
                 self.wrong(name, str(fault))
         return tuple(dict.fromkeys(values))
+
+
+def _signed(text: str) -> int | None:
+    number = whole(text.removeprefix("-"), _UINT64_MOST)
+    return -number if number and text.startswith("-") else number
 
 
 def _listed(choices: tuple[str, ...]) -> str:

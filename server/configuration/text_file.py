@@ -10,6 +10,10 @@ from __future__ import annotations
 import codecs
 from typing import Final
 
+from net.observe.excerpts import excerpt
+
+TEXT_BYTES_MAX: Final = 1 << 20
+_PROBLEM_CHARACTERS_MAX: Final = 200
 _MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     # Before UTF-16, whose mark it begins with.
@@ -21,17 +25,21 @@ _MARKS: Final = (
 
 
 class TextFileError(ValueError):
-    """A file that cannot be decoded; the text names it and says what to do."""
+    """A file that cannot be decoded or parsed; the text names it and says what to do."""
 
 
 def read_text(path: str) -> str:
     """Return a file's text, without a byte order mark. Raises OSError, TextFileError."""
     with open(path, "rb") as file:
-        return text_of(file.read(), path)
+        return text_of(file.read(TEXT_BYTES_MAX + 1), path)
 
 
 def text_of(data: bytes, path: str) -> str:
     """Return the text of a file's bytes. Raises TextFileError, which names `path`."""
+    if len(data) > TEXT_BYTES_MAX:
+        raise TextFileError(
+            f"{path} is larger than {TEXT_BYTES_MAX >> 20} MiB: is it the right file?"
+        )
     codec = _codec(data)
     try:
         text = data.decode(codec)
@@ -52,8 +60,10 @@ def not_yaml(path: str, text: str, fault: Exception) -> str:
     mark: object = getattr(fault, "problem_mark", None) or getattr(fault, "context_mark", None)
     line = getattr(mark, "line", None)
     if not isinstance(line, int):
-        return f"{path} is not YAML: {' '.join(str(fault).split())}."
-    problem = getattr(fault, "problem", None) or getattr(fault, "context", None)
+        whole = excerpt(" ".join(str(fault).split()), _PROBLEM_CHARACTERS_MAX)
+        return f"{path} is not YAML: {whole}."
+    told = getattr(fault, "problem", None) or getattr(fault, "context", None)
+    problem = excerpt(str(told), _PROBLEM_CHARACTERS_MAX)
     hint = ""
     if "\xa0" in "".join(text.splitlines()[max(0, line - 1) : line + 1]):
         hint = " There is a no-break space: type a plain one."

@@ -13,6 +13,7 @@ from typing import Final
 import attrs
 
 from net.transport.listen import ListenError, ListenUrl, parse_listen_url
+from server.configuration.numbers import whole
 
 _ADVICE: Final = "write http://127.0.0.1:2379, https://10.0.0.1:2379 or unix:///run/trine.sock"
 _PORT_MAX: Final = 65_535
@@ -39,7 +40,7 @@ def advertised(text: str) -> str:
     if scheme in ("unix", "unixs") and rest:
         return f"{scheme}://{rest}"
     host, colon, port = rest.rpartition(":")
-    is_port = port.isascii() and port.isdecimal() and int(port) <= _PORT_MAX
+    is_port = whole(port, _PORT_MAX) is not None
     is_host = host and "/" not in host and "@" not in host
     if scheme not in ("http", "https") or not (separator and colon and is_port and is_host):
         raise UrlError(f'"{text}" is not a URL to advertise; write http://host:port')

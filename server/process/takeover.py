@@ -64,6 +64,7 @@ def _transaction(data: str) -> int:
 
 def _copy(data: str, wal_dir: str, log: Logger, disk: Disk) -> None:
     usual = os.path.join(data, LOG)
+    work = os.path.join(data, _WORK)
     source = EtcdDirectory(disk, data, usual if os.path.isdir(usual) else wal_dir)
     try:
         members, _ = from_rows(source.database.members())
@@ -73,15 +74,19 @@ def _copy(data: str, wal_dir: str, log: Logger, disk: Disk) -> None:
                 "others may have newer data. Save a snapshot of that cluster with trine snapshot "
                 "save, and restore it for each new member with trine snapshot restore"
             )
+        if members and not any(member.votes for member in members.values()):
+            raise RefusedToStartError(f"{data} is damaged: etcd's only member is a learner")
         identity = Identity(source.log.cluster_id, source.log.member_id)
         founders = to_pack(list(members.values()))
-        work = os.path.join(data, _WORK)
         shutil.rmtree(work, ignore_errors=True)
         disk.make_directory(work)
         made = write_store(
             source, disk, work, lambda: meta_of(source, identity, founders), has_alarms=True
         )
         transaction = source.database.reader.transaction
+    except BaseException:
+        shutil.rmtree(work, ignore_errors=True)
+        raise
     finally:
         source.close()
     sweep(disk, state_path(data, 1))

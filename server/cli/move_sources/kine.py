@@ -15,7 +15,7 @@ from net.backup.source import Source
 from net.disk import Disk, lock_owner
 from net.pb import rpc_pb2 as pb
 from net.store.batch import ChangeRow
-from net.store.errors import disk_errors
+from net.store.foreign import foreign_errors
 from server.cli.client import Access, CallError, call
 from server.cli.running_etcd import MoveError
 from server.configuration.memory import size_text
@@ -25,7 +25,7 @@ Rows: TypeAlias = Iterator[Sequence[ChangeRow]]
 _HEALTH: Final = b"/registry/health"
 """A key that kine and k8s-dqlite create when they start."""
 _LAST_PUT: Final = (
-    "SELECT id, CAST(name AS BLOB), value FROM kine"
+    "SELECT id, CAST(name AS BLOB), CAST(value AS BLOB) FROM kine"
     " WHERE id <= ? AND NOT deleted AND substr(name, 1, 1) = '/' ORDER BY id DESC LIMIT 1"
 )
 _LOOK_S: Final = 0.02
@@ -62,9 +62,7 @@ class RunningKine:
         return self._range(request).header.revision
 
     def copy(self, disk: Disk, path: str, later: Callable[[], Rows]) -> Source:
-        database = self._database(path)
-        with disk_errors(database):
-            self._table = _Continued(database, later)
+        self._table = _Continued(self._database(path), later)
         return self._table
 
     def until(self, revision: int) -> Rows:
@@ -104,16 +102,16 @@ class RunningKine:
 
     def _new(self) -> Rows:
         assert self._table is not None, "changes follow a copy"
-        with disk_errors(self._files):
-            yield from self._table.later()
+        yield from self._table.later()
 
     def _compare(self, path: str) -> None:
         """Refuse a database whose last put the endpoint does not have."""
         newest = self.newest()
-        with disk_errors(path), closing(opened(path)) as database:
+        with foreign_errors(path), closing(opened(path)) as database:
             found = database.run(_LAST_PUT, (newest,))
         for revision, key, value in found:
-            assert isinstance(revision, int), "it is the primary key"
+            if not isinstance(revision, int):
+                raise MoveError(f"{self._files} is damaged: an id is no number")
             assert isinstance(key, bytes), "the query casts it"
             try:
                 served = self._range(pb.RangeRequest(key=key, revision=revision)).kvs
@@ -149,6 +147,6 @@ class _Continued(Kine):
         self._continuation = later
 
     def rows(self) -> Rows:
-        with disk_errors(self._path), closing(self):
+        with closing(self):
             yield from super().rows()
         yield from self._continuation()
