@@ -102,7 +102,8 @@ class Proposals:
             if now_ms - since_ms[each.sequence] >= self.patience_ms
         ]
         if late:
-            self.held = [each for each in self.held if each.sequence not in late]
+            gone = set(late)
+            self.held = [each for each in self.held if each.sequence not in gone]
             self._forget(late)
         return late
 

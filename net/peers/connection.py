@@ -193,7 +193,9 @@ class PeerConnection:
         assert self.is_open, "INV-PEER-JUDGED"
         if self.closing:
             return False
-        if self.queued_bytes + len(body) > self.outbox_bytes_max and self.queued_bytes:
+        queued_bytes, most = self.queued_bytes, self.outbox_bytes_max
+        # A long entry must not wait for an empty outbox: a busy member never has one.
+        if queued_bytes + len(body) > most and queued_bytes > most // 2:
             self.traffic.dropped += 1
             return False
         queue = self._bulk if channel == say.SNAPSHOT else self._urgent

@@ -279,6 +279,15 @@ def test_a_frame_above_the_outbox_still_goes_when_nothing_waits() -> None:
     assert [len(body) for _, _, body in world.nodes[2].heard] == [10 << 20]
 
 
+def test_a_frame_above_the_outbox_goes_behind_small_messages() -> None:
+    world = MeshWorld(2)
+    world.run(500)
+    mesh, sizes = world.nodes[1].mesh, [10, 33 << 20, 10]
+    assert [mesh.send(2, RAFT, bytes(size)) for size in sizes] == [True, True, False]
+    world.run(50)
+    assert [len(body) for _, _, body in world.nodes[2].heard] == sizes[:2]
+
+
 def test_a_small_message_overtakes_pieces_of_a_snapshot() -> None:
     world = MeshWorld(2)
     world.run(500)
