@@ -28,6 +28,7 @@ from core.auth.commands import (
     UserList,
     UserRevokeRole,
 )
+from core.auth.rights import Spans
 from core.auth.users import ROOT, Auth
 from core.model.errors import (
     AUTH_OLD_REVISION,
@@ -90,6 +91,7 @@ _BY_MEMBERS = frozenset((Compact, AlarmSet, LeaseGrant))
 """Commands that members propose themselves, or that etcd checks only when they arrive."""
 _AUTHENTICATED = (AuthenticatedCommand, AuthenticatedQuery)
 _OPERATIONS = (Put, Txn, Range, DeleteRange)
+_NOTHING = Spans(())
 REMEMBERED_KEYS_MIN = 4
 """The checks of a lease with fewer keys are not remembered."""
 
@@ -194,13 +196,23 @@ def _operation_refusal(state: State, who: Identity, op: Operation) -> Failure | 
         return _key_refusal(auth, who, op.key, op.range_end, writes=True) or (
             _key_refusal(auth, who, op.key, op.range_end) if op.prev_kv else None
         )
-    if who.auth_revision >= auth.revision and root_refusal(auth, who.name) is None:
+    return _txn_refusal(state, who, op)
+
+
+def _txn_refusal(state: State, who: Identity, txn: Txn) -> Failure | None:
+    auth = state.auth
+    user = auth.users.get(who.name) if who.auth_revision >= auth.revision else None
+    if user is not None and ROOT in user.roles:
         return None
-    for compare in op.compares:
-        if refused := _key_refusal(auth, who, compare.key, compare.range_end):
-            return refused
-    for each in op.success + op.failure:
-        if refused := _operation_refusal(state, who, each):
+    # The user is looked up once for all reads that it may make (hot path).
+    may_read = (_NOTHING if user is None else auth.rights(user).readable).cover
+    for compare in txn.compares:
+        if not may_read(compare.key, compare.range_end):
+            return _key_refusal(auth, who, compare.key, compare.range_end)
+    for op in txn.success + txn.failure:
+        if (type(op) is not Range or not may_read(op.key, op.range_end)) and (
+            refused := _operation_refusal(state, who, op)
+        ):
             return refused
     return None
 

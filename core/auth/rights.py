@@ -53,8 +53,10 @@ class Spans:
         at = bisect_right(self._begins, key) - 1
         if at < 0:
             return False
-        wanted, end = span_end(key, range_end), self._ends[at]
-        return end is None or (wanted is not None and key < end and wanted <= end)
+        end = self._ends[at]
+        if end is None:
+            return True
+        return key < end and (not range_end or EVERYTHING_ABOVE != range_end <= end)
 
 
 class Rights(NamedTuple):

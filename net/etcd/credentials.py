@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 from core.auth.permissions import ANONYMOUS, Identity, keyless_refusal, root_refusal
 from core.events.inputs import CommandReceived, QueryReceived
 from core.model.errors import AUTH_OLD_REVISION, INVALID_AUTH_TOKEN, USER_EMPTY, Failure
-from core.model.operations import AuthenticatedCommand, AuthenticatedQuery
+from core.model.operations import AuthenticatedCommand, AuthenticatedQuery, Recheck
 from core.model.tuples import new
 from core.node import Node
 from net.event_loop.driver import DriverInput
@@ -20,6 +20,7 @@ BAD_TOKEN_LOG_MS = 60_000
 _FIELDS = (b"token", b"authorization")
 """The metadata with a token: of etcd's clients, and of HTTP gateways."""
 _BEARER = "Bearer "
+_SIGNED = (AuthenticatedQuery, Recheck)
 
 
 class Client(NamedTuple):
@@ -131,6 +132,6 @@ def signed(given: DriverInput, who: Identity) -> DriverInput:
         # As in etcd, the name counts: the log holds it with each command.
         command = new(AuthenticatedCommand, (*who, given.command))
         return new(CommandReceived, (given.token, command, given.size_bytes + len(who.name)))
-    if isinstance(given, QueryReceived) and not isinstance(given.query, AuthenticatedQuery):
+    if isinstance(given, QueryReceived) and not isinstance(given.query, _SIGNED):
         return QueryReceived(given.token, AuthenticatedQuery(*who, given.query))
     return given
