@@ -24,12 +24,21 @@ class Kind:
     members: tuple[str, ...] = ("default",)
     is_storage_directory: bool = False
     """Whether it is a storage directory of k8s-dqlite's form."""
+    has_tokens: bool = False
+    is_encrypted: bool = False
+    has_users: bool = False
+    tables: tuple[str, ...] = ()
+    """The tables of the management database that it fills."""
+
+    def keys(self, directory: Path) -> list[str]:
+        """Return the flags for its encryption keys, which lie beside the members' directories."""
+        return [f"--encryption-key-file={directory / KEYS}"] if self.is_encrypted else []
 
     def member(self, directory: Path, name: str) -> Member:
         """Return one of its members, not yet started."""
         (client,) = free_ports(1)
         url, data = f"http://127.0.0.1:{client}", directory / name
-        command = [sys.executable, "-m", "server.main", "serve", QUOTA]
+        command = [sys.executable, "-m", "server.main", "serve", QUOTA, *self.keys(directory)]
         if self.is_storage_directory:
             command += [f"--storage-dir={data}", f"--listen=tcp://127.0.0.1:{client}"]
         else:
@@ -40,6 +49,8 @@ class Kind:
     def _peers(self, name: str) -> list[str]:
         if len(self.members) == 1:
             return []
+        if self.has_tokens:
+            return [f"--listen-peer-urls=https://{address(name)}"]
         urls = {each: f"http://{address(each)}" for each in self.members}
         return [
             f"--listen-peer-urls={urls[name]}",
@@ -53,12 +64,20 @@ KILLED = Kind("killed")
 BEHIND = Kind("behind")
 CLUSTER = Kind("cluster", ("m1", "m2", "m3"))
 STORAGE = Kind("storage", ("dqlite",), is_storage_directory=True)
-KINDS = (STOPPED, KILLED, BEHIND, CLUSTER, STORAGE)
+ENCRYPTED = Kind("encrypted", is_encrypted=True)
+USERS = Kind("users", has_users=True)
+TOKENS = Kind("tokens", ("t1", "t2"), has_tokens=True, tables=("tokens", "trust_store"))
+SCHEDULED = Kind("scheduled", tables=("backups",))
+_OF_FIRST = (STOPPED, KILLED, BEHIND, CLUSTER, STORAGE)
+KINDS = {"0.1.0": _OF_FIRST, "0.1.1": (*_OF_FIRST, ENCRYPTED, USERS, TOKENS, SCHEDULED)}
+"""What each release can write."""
+KEYS, BACKUPS = "keys", "backups"
+"""The file of ENCRYPTED with its keys, and the directory of SCHEDULED with its backup."""
 SNAPSHOT = "snapshot.db"
 """A file that a member sent as its snapshot."""
 
 
 def address(name: str) -> str:
     """Return host and port at which other members reach this one."""
-    hosts = (*CLUSTER.members, *STORAGE.members)
+    hosts = (*CLUSTER.members, *STORAGE.members, *TOKENS.members)
     return f"127.83.0.{hosts.index(name) + 1}:{PEER_PORT}"

@@ -1,11 +1,12 @@
-"""Write data of every kind with a build, and record what that build itself reads there.
+"""Write data of every kind with a release, and record what that release itself reads there.
 
-    python -m tests.released.make CHECKOUT [DIRECTORY]
+    python -m tests.released.make RELEASE
 
-CHECKOUT is a checkout of that build, DIRECTORY is where
-its files go, by default `tests/released/0.1.0`. It takes a few seconds.
+RELEASE is a key of `COMMITS` in `checkout.py`; its files go into the folder of that name. It takes
+about a minute. What later builds must read is what the release reads in a copy of the data.
 
-What later builds must read is what the build that wrote the data reads in a copy of it.
+Nothing in the data depends on today's date: leases count only while a member runs, the schedule of
+backups is not part of it, and members renew their certificates when they start.
 """
 
 import json
@@ -19,27 +20,40 @@ from pathlib import Path
 
 from jepsen.nemesis.admin_requests import ask, wait_until
 from net.pb import rpc_pb2 as pb
-from tests.released.checkout import FIRST
+from tests.released.checkout import lay_out
 from tests.released.kinds import (
+    BACKUPS,
     BEHIND,
     CLUSTER,
+    ENCRYPTED,
+    KEYS,
     KILLED,
     KINDS,
+    SCHEDULED,
     SNAPSHOT,
     STOPPED,
     STORAGE,
+    TOKENS,
+    USERS,
     Kind,
     address,
 )
 from tests.released.observing import Observed, hash_of, observe
 from tests.released.packing import LEFT_OUT, pack
 from tests.released.writing import Writer
-from tests.support.members import Member, running
+from tests.support.command import trine
+from tests.support.members import CHECKOUT, Member, running
 
 HERE = Path(__file__).parent
 EXPECTED = "expected.json"
 PATIENCE_S = 60.0
 DAYS = "36500"
+EXPIRE = """
+import sys, time
+from server.trust.member_files import MemberFiles
+MemberFiles.of(sys.argv[1]).renew(frozenset(sys.argv[2:]), time.time() - 400 * 86_400)
+"""
+"""A program that gives a member the certificate that it got 400 days ago."""
 
 
 class Maker:
@@ -57,6 +71,10 @@ class Maker:
             BEHIND: self.behind,
             CLUSTER: self.cluster,
             STORAGE: self.storage,
+            ENCRYPTED: self.encrypted,
+            USERS: self.users,
+            TOKENS: self.tokens,
+            SCHEDULED: self.scheduled,
         }
         (self._directory / kind.name).mkdir(parents=True)
         writers[kind]()
@@ -125,6 +143,69 @@ class Maker:
             assert wait_until(lambda: all(file.exists() for file in files), PATIENCE_S)
             assert member.stop() == 0
 
+    def encrypted(self) -> None:
+        """Write one that was stopped halfway, got a second key, and was killed at the end."""
+        member, keys = self._member(ENCRYPTED), str(self._directory / ENCRYPTED.name / KEYS)
+        self.trine("encryption", "add-key", keys)
+        with running(member):
+            Writer(member.endpoint).first(long_bytes=8 << 10)  # Encrypted bytes do not compress.
+            assert member.stop() == 0
+        self.trine("encryption", "add-key", keys)
+        with running(member):
+            Writer(member.endpoint).second()
+
+    def users(self) -> None:
+        """Write one with users and roles, which was stopped in order."""
+        member = self._member(USERS)
+        member.start("--bcrypt-cost=4")
+        try:
+            write = Writer(member.endpoint)
+            write.first()
+            write.second()
+            write.users()
+            assert member.stop() == 0
+        finally:
+            member.kill()
+
+    def tokens(self) -> None:
+        """Write two, of which one joined by a token; a client's key, and two unused tokens.
+
+        The second member's certificate has expired, as the first one's will have in a year.
+        """
+        first, second = (self._member(TOKENS, name) for name in TOKENS.members)
+        host, other = (address(name).partition(":")[0] for name in TOKENS.members)
+        where = f"--data-dir={first.directory}"
+        self.trine("certs", "init", f"--name={first.name}", f"--address={host}", where)
+        with running(first), ExitStack() as stack:
+            Writer(first.endpoint).first()
+            stack.callback(second.kill)
+            second.start(f"--join={self.trine('token', 'create', second.name, where).strip()}")
+            voters = lambda: sum("voter" in row for row in rows_of(first, "members"))  # noqa: E731
+            assert wait_until(lambda: voters() == 2, PATIENCE_S)
+            self.trine("certs", "client", "kube-apiserver", f"--out={self._directory}/pki", where)
+            for name in ("unused", "revoked"):
+                self.trine("token", "create", name, where)
+            self.trine("token", "revoke", "revoked", where)
+            Writer(second.endpoint).second()
+            assert (second.stop(), first.stop()) == (0, 0)
+        expire = [sys.executable, "-c", EXPIRE, str(second.directory), other]
+        subprocess.run(expire, cwd=self._checkout, check=True)
+
+    def scheduled(self) -> None:
+        """Write one that took a scheduled backup of all its data, and was stopped in order."""
+        member = self._member(SCHEDULED)
+        with running(member):
+            write = Writer(member.endpoint)
+            write.first()
+            write.second()
+        backups = self._directory / SCHEDULED.name / BACKUPS
+        member.start("--backup-schedule=@yearly", f"--backup-dir={backups}")
+        try:
+            assert wait_until(lambda: len(rows_of(member, "backups")) > 1, PATIENCE_S)
+            assert member.stop() == 0
+        finally:
+            member.kill()
+
     def read(self, kind: Kind) -> Observed:
         """Return what the same build reads in a copy of the data."""
         with tempfile.TemporaryDirectory() as place:
@@ -139,15 +220,30 @@ class Maker:
             self.trine(*restored, f"--data-dir={place}/{STOPPED.members[0]}")
             return opened(STOPPED, Path(place), self._checkout)
 
-    def trine(self, *words: str) -> None:
-        """Run a command of the build."""
-        command = [sys.executable, "-m", "server.main", *words]
-        subprocess.run(command, cwd=self._checkout, check=True, stdout=subprocess.DEVNULL)
+    def trine(self, *words: str) -> str:
+        """Run a command of the build, and return its output."""
+        return output_of(self._checkout, *words)
 
     def _member(self, kind: Kind, name: str = "") -> Member:
         member = kind.member(self._directory / kind.name, name or kind.members[0])
         member.checkout = self._checkout
         return member
+
+
+def output_of(checkout: Path, *words: str) -> str:
+    """Run a command of a build, which must succeed; this build's in this process."""
+    if checkout == CHECKOUT:
+        told = trine(*words)
+        assert told.code == 0, told.err
+        return told.out
+    command = [sys.executable, "-m", "server.main", *words]
+    return subprocess.check_output(command, cwd=checkout, text=True)
+
+
+def rows_of(member: Member, table: str) -> list[str]:
+    """Return a table of a member's management database, as lines below their heading."""
+    words = ("sql", "--database=k8sd", f"--data-dir={member.directory}", "-wcsv")
+    return output_of(member.checkout, *words, f"SELECT * FROM {table} ORDER BY 1").splitlines()
 
 
 def make_pair(directory: Path) -> None:
@@ -161,7 +257,7 @@ def make_pair(directory: Path) -> None:
 def opened(kind: Kind, directory: Path, checkout: Path, hashed: object = None) -> Observed:
     """Start all members on their data, and return what they serve, which has to be the same.
 
-    Members of a cluster compute the released build's hash until they have connected; `hashed` waits
+    Members of a cluster compute the hash of 0.1.0 until they have connected; `hashed` waits
     for another hash.
     """
     with ExitStack() as stack:
@@ -172,20 +268,25 @@ def opened(kind: Kind, directory: Path, checkout: Path, hashed: object = None) -
             member.start(wait=False)
         for member in members:
             member.wait_ready()
-        if hashed is not None:
+        if hashed is not None and len(members) > 1:
             met = lambda: all(hash_of(member.endpoint) == hashed for member in members)  # noqa: E731
             wait_until(met, PATIENCE_S)
-        told = [observe(member.endpoint) for member in members]
+        told = [
+            observe(member.endpoint, has_users=kind.has_users)
+            | {table: rows_of(member, table) for table in kind.tables}
+            for member in members
+        ]
     assert all(each == told[0] for each in told), "members serve different data"
     return told[0]
 
 
-def make(checkout: Path, directory: Path) -> None:
-    """Write and pack all kinds; existing files are replaced."""
+def make(release: str, directory: Path) -> None:
+    """Write and pack all kinds of a release; existing files are replaced."""
     directory.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as place:
-        maker, expected = Maker(checkout.resolve(), Path(place)), dict[str, Observed]()
-        for kind in KINDS:
+        checkout = lay_out(Path(place) / "checkout", release)
+        maker, expected = Maker(checkout, Path(place)), dict[str, Observed]()
+        for kind in KINDS[release]:
             maker.write(kind)
             pack(Path(place) / kind.name, directory / f"{kind.name}.tar.xz")
             expected[kind.name] = maker.read(kind)
@@ -199,6 +300,6 @@ def make(checkout: Path, directory: Path) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) not in (2, 3):
+    if len(sys.argv) != 2:
         sys.exit(__doc__)
-    make(Path(sys.argv[1]), Path(sys.argv[2]) if len(sys.argv) == 3 else HERE / FIRST)
+    make(sys.argv[1], HERE / sys.argv[1])

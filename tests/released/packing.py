@@ -1,14 +1,14 @@
 """Packs a member's directory into a small file, and unpacks it; blocks of zeros take no space.
 
 Zeros become holes, which GNU tar preserves. Sockets and the lock file of a running member are left
-out.
+out, and so is the reserve: it is 64 MiB of noise, which each start writes if it is missing.
 """
 
 import subprocess
 import tempfile
 from pathlib import Path
 
-LEFT_OUT = ("*.sock", "LOCK", "*.log")
+LEFT_OUT = ("*.sock", "LOCK", "*.log", "reserve")
 
 
 def pack(directory: Path, file: Path) -> None:

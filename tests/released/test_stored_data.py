@@ -1,6 +1,6 @@
-"""This build opens data of every kind that the released build stored, without a loss.
+"""This build opens data of every kind that an earlier release stored, without a loss.
 
-`python -m tests.released.make` wrote the data, and recorded what the released build itself reads
+`python -m tests.released.make` wrote the data, and recorded what the release itself reads
 there. A build may convert the files to newer formats.
 """
 
@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from jepsen.nemesis.corrupt import used_bytes
-from tests.released.checkout import FIRST, AbsentError, lay_out
-from tests.released.kinds import BEHIND, KINDS, SNAPSHOT, STOPPED, Kind
+from tests.released.checkout import FIRST, AbsentError
+from tests.released.kinds import BACKUPS, BEHIND, KINDS, SCHEDULED, SNAPSHOT, STOPPED, Kind
 from tests.released.make import EXPECTED, HERE, make, opened
 from tests.released.observing import Observed
 from tests.released.packing import unpack
@@ -22,8 +22,13 @@ from tests.support.command import trine
 from tests.support.members import CHECKOUT
 
 DATA = HERE / FIRST
+EACH = [
+    pytest.param(release, kind, id=f"{release}-{kind.name}")
+    for release, kinds in KINDS.items()
+    for kind in kinds
+]
 HASHES = {3929374080: 3971385215, 3816185805: 1769253653}
-"""HashKV of the released build, and etcd's for the same data, which Trine answers now."""
+"""HashKV of 0.1.0, and etcd's for the same data, which Trine answers now."""
 
 
 @pytest.fixture(autouse=True)
@@ -37,6 +42,8 @@ def _alone() -> Generator[None]:
 def expected(data: Path, name: str) -> Observed:
     """Return what the build that wrote the data reads there, with etcd's hash."""
     told: dict[str, Observed] = json.loads((data / EXPECTED).read_text(encoding="utf-8"))
+    if data.name != FIRST:
+        return told[name]
     hashed = told[name]["hash"]
     assert isinstance(hashed, int)
     return {**told[name], "hash": HASHES[hashed]}
@@ -49,33 +56,51 @@ def laid_down(kind: Kind, directory: Path, data: Path = DATA) -> Path:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
-def test_data_of_the_released_build_open_whole_at_the_first_start_and_the_next(
-    kind: Kind, tmp_path: Path
+@pytest.mark.parametrize(("release", "kind"), EACH)
+def test_data_of_a_release_open_whole_at_the_first_start_and_the_next(
+    release: str, kind: Kind, tmp_path: Path
 ) -> None:
-    directory = laid_down(kind, tmp_path)
-    whole = expected(DATA, kind.name)
+    directory = laid_down(kind, tmp_path, HERE / release)
+    whole = expected(HERE / release, kind.name)
     for _ in range(2):
         assert opened(kind, directory, CHECKOUT, whole["hash"]) == whole
 
 
-@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
-def test_trine_check_finds_no_damage_in_data_of_the_released_build(
-    kind: Kind, tmp_path: Path
+@pytest.mark.parametrize(("release", "kind"), EACH)
+def test_trine_check_finds_no_damage_in_data_of_a_release(
+    release: str, kind: Kind, tmp_path: Path
 ) -> None:
-    directory = laid_down(kind, tmp_path)
+    directory = laid_down(kind, tmp_path, HERE / release)
     for name in kind.members:
-        told = trine("check", str(directory / name))
+        told = trine("check", str(directory / name), *kind.keys(directory))
         assert told.code == 0, told.out + told.err
 
 
 @pytest.mark.full
-def test_a_snapshot_of_the_released_build_begins_a_member(tmp_path: Path) -> None:
-    unpack(DATA / "snapshot.tar.xz", tmp_path)
+@pytest.mark.parametrize("release", KINDS)
+def test_a_snapshot_of_a_release_begins_a_member(release: str, tmp_path: Path) -> None:
+    unpack(HERE / release / "snapshot.tar.xz", tmp_path)
     (name,) = STOPPED.members
     told = trine("snapshot", "restore", str(tmp_path / SNAPSHOT), f"--data-dir={tmp_path / name}")
     assert told.code == 0, told.err
-    assert opened(STOPPED, tmp_path, CHECKOUT) == expected(DATA, SNAPSHOT)
+    assert opened(STOPPED, tmp_path, CHECKOUT) == expected(HERE / release, SNAPSHOT)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", [each for each in KINDS if SCHEDULED in KINDS[each]])
+def test_a_scheduled_backup_of_a_release_verifies_and_has_all_data(
+    release: str, tmp_path: Path
+) -> None:
+    backups = laid_down(SCHEDULED, tmp_path / "old", HERE / release) / BACKUPS
+    file, (name,) = str(tmp_path / SNAPSHOT), SCHEDULED.members
+    told = trine("backup", "fetch", "latest", file, f"--backup-dir={backups}")
+    assert told.code == 0, told.err
+    as_it_was = ("--bump-revision=0", "--no-mark-compacted")
+    told = trine("snapshot", "restore", file, f"--data-dir={tmp_path / name}", *as_it_was)
+    assert told.code == 0, told.err
+    whole = expected(HERE / release, SCHEDULED.name)
+    del whole["backups"]  # A snapshot in etcd's format has no such table.
+    assert opened(STOPPED, tmp_path, CHECKOUT) == whole
 
 
 @pytest.mark.full
@@ -90,14 +115,14 @@ def test_a_journal_that_lost_its_last_write_is_told_apart(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
-def test_data_that_the_released_build_writes_now_open_whole(tmp_path: Path) -> None:
+@pytest.mark.parametrize("release", KINDS)
+def test_data_that_a_release_writes_now_open_whole(release: str, tmp_path: Path) -> None:
+    data = tmp_path / release
     try:
-        checkout = lay_out(tmp_path / "released")
+        make(release, data)
     except AbsentError as error:
         pytest.skip(str(error))
-    data = tmp_path / "data"
-    make(checkout, data)
-    for kind in KINDS:
+    for kind in KINDS[release]:
         directory = laid_down(kind, tmp_path / kind.name, data)
         whole = expected(data, kind.name)
         assert opened(kind, directory, CHECKOUT, whole["hash"]) == whole

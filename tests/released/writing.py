@@ -7,7 +7,8 @@ can be in the store and the other only in the journal.
 from collections.abc import Sequence
 
 from jepsen.nemesis.admin_requests import ask
-from net.pb import rpc_pb2 as pb
+from net.pb import auth_pb2, rpc_pb2 as pb
+from tests.released.observing import ALICE, ROOT
 
 KV, LEASE = "/etcdserverpb.KV/", "/etcdserverpb.Lease/"
 KEPT, REVOKED, EMPTY = 0x7A11, 0x7A12, 0x7A13
@@ -22,14 +23,14 @@ class Writer:
     def __init__(self, endpoint: str) -> None:
         self._endpoint = endpoint
 
-    def first(self) -> None:
+    def first(self, long_bytes: int = 128 << 10) -> None:
         """Write keys of many versions, deletions, leases, transactions, and a compaction."""
         for number in range(12):
             self.put(b"many/%d" % (number % 4), b"version %d" % number)
         for key in BINARY:
             self.put(key, key * 2)
         self.put(b"empty", b"")
-        self.put(b"long", b"0123456789abcdef" * 8192)
+        self.put(b"long", b"0123456789abcdef" * (long_bytes // 16))
         self.leases()
         self.delete(b"many/1")
         self.compact(self.put(b"compacted", b"here"))
@@ -49,6 +50,28 @@ class Writer:
         self.revoke(EMPTY)
         self.delete(b"txn/1")
         self.put(b"last", b"acknowledged")
+
+    def users(self) -> None:
+        """Add, change and delete users and roles, then enable auth."""
+        for name, password in (ROOT, ("alice", "her first"), ("gone", "his")):
+            self._auth("UserAdd", name=name, password=password)
+        self._auth("UserAdd", name="certified", options={"no_password": True})
+        for role in ("root", "reader", "gone"):
+            self._auth("RoleAdd", name=role)
+        for kind, key, end in (("READ", b"many/", b"many0"), ("READWRITE", b"\xff", b"")):
+            permission = {"permType": kind, "key": key, "range_end": end}
+            self._auth("RoleGrantPermission", name="reader", perm=permission)
+        for user, role in (("root", "root"), ("alice", "reader"), ("alice", "gone")):
+            self._auth("UserGrantRole", user=user, role=role)
+        self._auth("UserChangePassword", name="alice", password=ALICE[1])
+        self._auth("UserDelete", name="gone")
+        self._auth("RoleDelete", role="gone")
+        path = "/etcdserverpb.Auth/AuthEnable"
+        ask(self._endpoint, path, auth_pb2.AuthRequest(), auth_pb2.AuthResponse)
+
+    def _auth(self, method: str, **fields: object) -> None:
+        request = getattr(auth_pb2, f"Auth{method}Request")(**fields)
+        ask(self._endpoint, f"/etcdserverpb.Auth/{method}", request, auth_pb2.AuthResponse)
 
     def leases(self) -> None:
         """Grant one lease with keys, one that is revoked with its key, and one without keys."""
