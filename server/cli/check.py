@@ -82,7 +82,7 @@ def check(path: str, wal_dir: str | None, write_out: str) -> None:
         is_own = kind is Kind.TRINE
         try:
             found = list(
-                examine(source, wal_dir, advance, disk) if is_own else _of_others(source, disk)
+                examine(source, wal_dir, advance, disk) if is_own else examine_foreign(source, disk)
             )
         except KeyMissing as fault:
             tell("check", f"{fault}.")
@@ -109,8 +109,8 @@ def member_faults(rows: Sequence[tuple[int, bytes]]) -> Iterator[str]:
         yield f"no voter among {len(members)} members"
 
 
-def _of_others(path: str, disk: Disk) -> Iterator[Found]:
-    """Yield what is found in data of others."""
+def examine_foreign(path: str, disk: Disk) -> Iterator[Found]:
+    """Check data of etcd, kine or k8s-dqlite; yield the findings."""
     is_hashed = os.path.isfile(path) and has_hash(path, disk)
     try:
         with closing(open_source(path, disk, is_hashed=is_hashed)) as source:

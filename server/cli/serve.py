@@ -92,24 +92,35 @@ def serve(arguments: dict[str, Setting]) -> None:
     have no effect in Trine are accepted, and logged at start.
     """
     try:
-        settings = gather(arguments, os.environ, read_text)
-        config = _configured(settings)
-        outputs = open_outputs(config.logging)
+        config, outputs = checked_config(gather(arguments, os.environ, read_text))
     except ConfigError as fault:
         _refuse(*fault.sentences)
     except ConfigFileError as fault:
         _refuse(str(fault))
-    except OSError as fault:
-        _refuse(f"--log-outputs: cannot write {fault.filename}: {fault.strerror}.")
     with twins.chosen(native=config.wants_native):
-        code = _run(config, outputs)
+        code = run_logged(config, open_log(config.logging, outputs))
     outputs.close()
     sys.exit(code)
 
 
-def _configured(settings: Settings) -> Config:
+def checked_config(settings: Settings) -> tuple[Config, Outputs]:
+    """Check the settings and this machine, and open the outputs of the log. Raises ConfigError."""
+    try:
+        config = _configured(settings)
+        return config, open_outputs(config.logging)
+    except OSError as fault:
+        sentence = f"--log-outputs: cannot write {fault.filename}: {fault.strerror}."
+        raise ConfigError([sentence]) from fault
+
+
+def uses_tokens(settings: Settings) -> bool:
+    """Whether the member belongs to a cluster with join tokens, or is about to."""
     # An empty --join counts: after a failed `trine token create` no second cluster must begin.
-    if "join" in settings.given or os.path.lexists(os.path.join(data_dir_of(settings), CERTS)):
+    return "join" in settings.given or os.path.lexists(os.path.join(data_dir_of(settings), CERTS))
+
+
+def _configured(settings: Settings) -> Config:
+    if uses_tokens(settings):
         # Imported here: other members start without loading cryptography.
         from server.trust.settings import configure_with_tokens
 
@@ -117,17 +128,17 @@ def _configured(settings: Settings) -> Config:
     return preflight(adopt(configure(settings, host=socket.gethostname()), settings))
 
 
-def _run(config: Config, outputs: Outputs) -> int:
+def run_logged(config: Config, log: Logger, manager: ServiceManager | None = None) -> int:
+    """Run a member in this process; return its exit code. `manager` replaces the environment's."""
     # Imported here, so that a wrong flag is reported without loading the whole member.
     from server.process.member import run_member
     from server.process.platform import OsPlatform
 
-    log = open_log(config.logging, outputs)
     end_at_signals(log)
     announce(config, log)
     if config.wants_native and (obstacle := twins.obstacle()):
         log.info("serving with Python alone, at about half the rate", reason=obstacle)
-    manager = ServiceManager.of_environment(os.environ, log)
+    manager = manager or ServiceManager.of_environment(os.environ, log)
     if config.trust is not None and not _enrol(config, log, manager):
         return 1
     has_data = is_begun(config.data_dir) or is_for_takeover(config.data_dir)

@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NamedTuple, NoReturn, TypeVar
 
 import click
 
@@ -279,41 +279,77 @@ def restore(
     --initial-cluster-token, and its own --name and --initial-advertise-peer-urls. Then start all
     of them with their usual flags.
     """
-    # Imported here, so that the other commands start without loading the member.
-    from net.event_loop.founding import to_pack
-    from server.encryption.directory import format_text
-
     del initial_memory_map_size  # bbolt's; runbooks of etcdutl may have it.
     is_directory = os.path.isdir(path) and owner_of(path) != K8S_DQLITE
     if bump_revision is None:
         bump_revision = 0 if is_directory else BUMP_REVISION
     if mark_compacted is None:
         mark_compacted = bump_revision > 0 or not is_directory
-    founders = _founders(name, initial_cluster, initial_advertise_peer_urls)
-    directory, disk = data_dir or f"{name}.trine", given_disk()
-    ids = {each: identity.member_id(urls, initial_cluster_token) for each, urls in founders.items()}
-    members = sorted(Member(ids[each], each, tuple(urls)) for each, urls in founders.items())
+    directory = data_dir or f"{name}.trine"
+    member = NewMember(
+        name, directory, wal_dir, initial_cluster, initial_advertise_peer_urls,
+        initial_cluster_token,
+    )  # fmt: skip
     try:
-        if wal_dir is not None:
-            _prepare_journal(wal_dir)
-        with readable(path) as source:
-            facts = restore_store(
-                source,
-                directory,
-                identity=Identity(identity.cluster_id(list(ids.values())), ids[name]),
-                bump_revision=bump_revision,
-                mark_compacted=mark_compacted,
-                is_hashed=not skip_hash_check,
-                founders=to_pack(members),
-                disk=disk,
-            )
-        # A directory with this file is not new, so flags about new clusters have no effect.
-        replace_file(directory, "format", format_text(disk))
+        revision = restore_member(
+            path, member, given_disk(),
+            bump_revision=bump_revision, mark_compacted=mark_compacted,
+            is_hashed=not skip_hash_check,
+        )  # fmt: skip
     except (StoreError, KeyMissing) as fault:
         _fail("restore", str(fault))
     except OSError as fault:
         _fail("restore", f"cannot write {fault.filename or directory}: {fault.strerror}.")
-    click.echo(f"Restored {path} to {directory}, revision {facts.revision}")
+    click.echo(f"Restored {path} to {directory}, revision {revision}")
+
+
+class NewMember(NamedTuple):
+    """The member that a snapshot is restored for, as its flags describe it."""
+
+    name: str
+    data_dir: str
+    wal_dir: str | None
+    initial_cluster: str | None
+    peer_urls: str
+    cluster_token: str
+
+
+def restore_member(
+    path: str,
+    member: NewMember,
+    disk: Disk,
+    *,
+    bump_revision: int,
+    mark_compacted: bool,
+    is_hashed: bool = True,
+) -> int:
+    """Create a member's data directory from a snapshot; return its revision.
+
+    Raises click.UsageError, StoreError, KeyMissing and OSError.
+    """
+    # Imported here, so that the other commands start without loading the member.
+    from net.event_loop.founding import to_pack
+    from server.encryption.directory import format_text
+
+    founders = _founders(member.name, member.initial_cluster, member.peer_urls)
+    ids = {each: identity.member_id(urls, member.cluster_token) for each, urls in founders.items()}
+    members = sorted(Member(ids[each], each, tuple(urls)) for each, urls in founders.items())
+    if member.wal_dir is not None:
+        _prepare_journal(member.wal_dir)
+    with readable(path) as source:
+        facts = restore_store(
+            source,
+            member.data_dir,
+            identity=Identity(identity.cluster_id(list(ids.values())), ids[member.name]),
+            bump_revision=bump_revision,
+            mark_compacted=mark_compacted,
+            is_hashed=is_hashed,
+            founders=to_pack(members),
+            disk=disk,
+        )
+    # A directory with this file is not new, so flags about new clusters have no effect.
+    replace_file(member.data_dir, "format", format_text(disk))
+    return facts.revision
 
 
 def _prepare_journal(directory: str) -> None:

@@ -1,0 +1,1 @@
+"""A member that another Python program runs: its configuration, and its process."""
