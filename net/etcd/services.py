@@ -418,8 +418,7 @@ class Services:
             if each.log_index <= applied_index:
                 each.again()
             elif now_ms >= each.ends_ms:
-                self._end(each.call)
-                each.call.fail(INVALID_AUTH_TOKEN)
+                self._fail(each.call, INVALID_AUTH_TOKEN)
             else:
                 self._held.append(each)
                 self._held_bytes += each.size_bytes
@@ -474,8 +473,7 @@ class Services:
         self._is_leaving = True
         watching_health = [each for each in self.stream_calls if _is_endless(each)]
         for call in (*self.watch_calls, *self.keepalive_calls, *watching_health, *self._series):
-            self._end(call)
-            call.fail(STOPPED)
+            self._fail(call, STOPPED)
 
     def end_leaderless(self) -> None:
         """End the streams that require a leader, after there has been none for too long.
@@ -484,12 +482,16 @@ class Services:
         """
         for call in (*self.keepalive_calls, *self.stream_calls):
             if _wants_leader(call.stream):
-                self._end(call)
-                call.fail(NO_LEADER)
+                self._fail(call, NO_LEADER)
 
     def ended(self, call: WatchCall, failure: Failure) -> None:
         """End a Watch stream that the core has closed."""
         self.watch_calls.pop(call, None)
+        self._fail(call, failure)
+
+    def _fail(self, call: Call, failure: Failure) -> None:
+        """End a request that is under way, on behalf of the member."""
+        self._end(call)
         if self.boundary.run(call, call.fail, failure) is FAILED:
             self.abort(call)
 

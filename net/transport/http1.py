@@ -12,11 +12,15 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVarTuple
 from urllib.parse import parse_qs, urlsplit
 
 import attrs
 import h11
+
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
+
+Ts = TypeVarTuple("Ts")
 
 HEADER_BYTES_MAX: Final = 16 << 10
 BODY_BYTES_MAX: Final = 2 << 20
@@ -213,7 +217,11 @@ class Http1Connection:
         open_exchange: Open = lambda _: None,
         touched: Callable[[Http1Connection], None] = lambda _: None,
         date: Callable[[], str] | None = None,
+        boundary: Boundary = NO_BOUNDARY,
+        entrance: Entrance = Entrance.HTTP,
     ) -> None:
+        self.entrance = entrance
+        self._boundary = boundary
         self._handle = handle
         self._open_exchange = open_exchange
         self._touched = touched
@@ -401,9 +409,15 @@ class Http1Connection:
         if self.closing or self._awaited is None:
             return
         self._awaited = None
-        self._respond(response)
+        self._outside_feed(self._respond, response)
         self._touched(self)
-        self._advance()
+        self._outside_feed(self._advance)
+
+    def _outside_feed(self, work: Callable[[*Ts], None], *args: *Ts) -> None:
+        """Do work for a caller that serves others too: a fault closes this connection alone."""
+        if self._boundary.run(self, work, *args) is FAILED:
+            self._end("internal error")
+            self._touched(self)
 
     # The writer of an exchange.
 
@@ -435,7 +449,7 @@ class Http1Connection:
         if not self._is_advancing:
             self._touched(self)
             if self._exchange is None:
-                self._advance()
+                self._outside_feed(self._advance)
 
     def _respond(self, response: Http1Response) -> None:
         request = self._request

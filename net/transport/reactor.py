@@ -70,6 +70,7 @@ _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _TLS_RECORD: Final = b"\x16\x03"
 _NOTHING: Final = memoryview(b"")
 _INTERNAL_ERROR: Final = "internal error"
+_HTTP_ENTRANCES: Final = {Role.PEER: Entrance.CONTROL, Role.GUEST: Entrance.JOIN}
 
 
 @attrs.define(eq=False)
@@ -101,12 +102,9 @@ class Connection:
     @property
     def entrance(self) -> Entrance:
         """Where a fault of its codec is counted."""
-        role, is_http1 = self.link.peer.role, isinstance(self.codec, Http1Connection)
-        if role is Role.PEER:
-            return Entrance.CONTROL if is_http1 else Entrance.PEER
-        if role is Role.GUEST:
-            return Entrance.JOIN
-        return Entrance.HTTP if is_http1 else Entrance.GRPC
+        if isinstance(self.codec, Http1Connection):
+            return self.codec.entrance
+        return Entrance.PEER if self.link.peer.role is Role.PEER else Entrance.GRPC
 
 
 class Reactor:
@@ -373,6 +371,8 @@ class Reactor:
             open_exchange=lambda request: self._application.exchange(request, peer),
             touched=self._touched,
             date=self._date,
+            boundary=self._boundary,
+            entrance=_HTTP_ENTRANCES.get(peer.role, Entrance.HTTP),
         )
 
     def _touched(self, codec: Http1Connection) -> None:

@@ -17,6 +17,7 @@ from net.pb import auth_pb2, lock_pb2, rpc_pb2 as pb
 from net.raft.log import RaftLog
 from net.store.store import Store
 from net.transport.boundary import FAILED, PLACES_MAX, Boundary, Entrance, vital
+from net.transport.http1 import Http1Connection, Http1Pending, Http1Response
 from tests.support.grpc_world import AUTH, KV, LEASE, MAINTENANCE, GrpcWorld, put
 from tests.support.loopback import Lines
 
@@ -175,3 +176,18 @@ def test_a_fault_in_hashing_fails_that_request(root, monkeypatch):
     monkeypatch.setattr(auth, "hash_of", raising)
     request = auth_pb2.AuthUserAddRequest(name="ann", password="pw")
     assert root.refused(AUTH + "UserAdd", request) == INTERNAL
+
+
+def test_a_fault_behind_a_late_answer_closes_that_connection(edge):
+    pending = Http1Pending()
+    connection = Http1Connection(
+        lambda request: pending if request.path == "/late" else raising(), 0, boundary=edge.boundary
+    )
+    connection.feed(b"GET /late HTTP/1.1\r\nHost: a\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", 0)
+    pending.answer(Http1Response(200, b"late"))
+    assert connection.take(1_000).endswith(b"late")
+    assert (connection.closing, connection.reason, edge.counts["http"]) == (
+        True,
+        "internal error",
+        1,
+    )
