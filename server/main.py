@@ -18,7 +18,7 @@ import click
 
 from net.disk import keep_private, no_permission
 from net.native.twins import obstacle
-from net.observe.escaping import escaped
+from net.observe.escaping import escaped, escaped_lines
 from server.configuration.settings import ALL_FLAGS
 from server.guards import refusal
 from server.process.stopping import end_at_signals
@@ -94,6 +94,12 @@ class _Commands(click.Group):
         """Run a command; report a file that it cannot use in one sentence, without a traceback."""
         try:
             return super().invoke(ctx)
+        except click.UsageError as fault:
+            # It may quote a file that others wrote.
+            safe = escaped_lines(fault.format_message())
+            if safe == fault.format_message():
+                raise
+            raise click.UsageError(safe, fault.ctx) from fault
         except OSError as fault:
             if ctx.invoked_subcommand in _WITH_OWN_FAULTS or fault.filename is None:
                 raise

@@ -249,7 +249,7 @@ class Control:
             "/control/cluster": lambda: self._cluster(request),
             "/control/describe": self._describe,
         }
-        changing = {
+        changing: dict[str, Route] = {
             "/control/join": lambda fields: self._join(fields, refusal()),
             "/control/remove": self._remove,
             "/control/promote": self._promote,

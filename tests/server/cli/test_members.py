@@ -128,3 +128,14 @@ def test_an_id_that_is_none_is_told() -> None:
     got = trine("member", "remove", "x")
     assert got.code == 2
     assert 'bad member ID arg "x", expecting ID in Hex' in got.err
+
+
+@pytest.mark.parametrize("write_out", ["simple", "table", "json"])
+def test_names_and_urls_cannot_control_the_terminal(tmp_path: Path, write_out: str) -> None:
+    odd = pb.Member(ID=0xA1, name="a\n\x1b[2J\x9b", peerURLs=["http://\u202eb:1"])
+    answers = {
+        "Cluster/MemberList": lambda _: pb.MemberListResponse(members=[odd]).SerializeToString()
+    }
+    out = told(tmp_path, answers, "member", "list", "-w", write_out).out
+    name = r"a\n\u001b[2J\u009b" if write_out == "json" else r"a\n\x1b[2J\x9b"
+    assert (name in out, r"http://\u202eb:1" in out) == (True, True)

@@ -226,3 +226,9 @@ def test_a_url_among_the_servers_is_refused(command: str, url: str) -> None:
     got = trine(command, "-s", url, "select 1")
     assert got.code == 2
     assert f'-s takes host:port, not the URL "{url}"' in got.err
+
+
+def test_errors_cannot_control_the_terminal(tmp_path: Path) -> None:
+    got, _ = told(tmp_path, "k8s", "SELECT 1", answers={"/control/sql": (400, {"error": "\x9b2J"})})
+    assert got == Told(1, "", "trine shell: \\x9b2J\n")
+    assert 'no such database: "\\x9b2J"' in trine("shell", "\x9b2J", ".help").err

@@ -246,8 +246,10 @@ def test_a_flag_without_effect_is_accepted_and_told_once(flag: Flag) -> None:
     if flag.name in IN_EFFECT:
         asked = "true"
     setting = f"--{flag.name}={asked}"
+    is_secret = setting.startswith(("--discovery-password=", "--discovery-proxy="))
+    shown = setting.partition("=")[0] + "=REDACTED" if is_secret else setting
     message = "this setting has no effect in Trine"
-    notice = Notice(message, {"setting": setting, "why": str(flag.inert)})
+    notice = Notice(message, {"setting": shown, "why": str(flag.inert)})
     told = () if asked in IN_EFFECT.get(flag.name, ()) else (notice,)
     assert configured(setting) == attrs.evolve(DEFAULT, notices=told)
 
@@ -267,7 +269,8 @@ def test_a_value_is_known_in_another_spelling() -> None:
 @pytest.mark.parametrize("name", REFUSED)
 def test_a_flag_that_may_not_be_ignored_is_refused(name: str) -> None:
     value = "true" if name == "force-new-cluster" else "x"
-    assert faults(f"--{name}={value}") == (f"--{name}={value}: {REFUSED[name]}.",)
+    shown = "REDACTED" if name == "discovery-token" else value
+    assert faults(f"--{name}={value}") == (f"--{name}={shown}: {REFUSED[name]}.",)
     assert faults(f"--{name}=") == ()
 
 
