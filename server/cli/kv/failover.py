@@ -76,17 +76,18 @@ def on_any_member(
             if not may_succeed_elsewhere(fault):
                 raise refused(fault, Exit.ERROR if is_connected else Exit.BAD_CONNECTION) from fault
             faults[endpoint] = fault
-            was_reached |= is_connected or fault.details == NO_LEADER.text
+            was_reached |= is_connected
         if len(faults) == len(set(access.endpoints)):
             if time.monotonic() >= ends_s:
                 break
             if endpoint == access.endpoints[-1]:
                 time.sleep(RETRY_S)
-    advice = (
-        "Run trine doctor; a large range may need a longer --command-timeout"
-        if was_reached
-        else "Start a member (trine serve), or name one that runs with --endpoints"
-    )
+    if was_reached:
+        advice = "Run trine doctor; a large range may need a longer --command-timeout"
+    elif any(fault.details == NO_LEADER.text for fault in faults.values()):
+        advice = "A majority of the members must run: see trine doctor"
+    else:
+        advice = "Start a member (trine serve), or name one that runs with --endpoints"
     # etcdctl waits for a connection only to log in; else it is the request that fails.
     code = Exit.ERROR if was_reached or access.login is None else Exit.BAD_CONNECTION
     raise CommandError(code, f"{'; '.join(map(str, faults.values()))}. {advice}")

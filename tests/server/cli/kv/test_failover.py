@@ -29,7 +29,9 @@ class Scripted(grpc.GenericRpcHandler):
             request = next(requests)
             if details.method != CHECK:
                 self.requests.append(request)
-            for each in [self.health] if details.method == CHECK else self.steps.pop(0):
+            wants_leader = ("hasleader", "true") in details.invocation_metadata
+            health = self.health if wants_leader else SERVING
+            for each in [health] if details.method == CHECK else self.steps.pop(0):
                 if isinstance(each, errors.Failure):
                     context.abort(CODES[each.code], each.text)
                 yield each.SerializeToString()
@@ -104,6 +106,14 @@ def test_without_any_member_each_endpoint_is_named(tmp_path):
     ended = call("get", "k", at(*urls), env={**PATIENT, "ETCDCTL_COMMAND_TIMEOUT": "1ms"})
     assert (ended.code, [ended.err.count(f"{url}: UNAVAILABLE") for url in urls]) == (1, [1, 1])
     assert ended.err.endswith("or name one that runs with --endpoints.\n")
+
+
+def test_without_a_leader_only_a_serializable_read_is_sent(serve):
+    member = serve([FOUND], health=errors.NO_LEADER)
+    ended = call("get", "k", at(member), env={**PATIENT, "ETCDCTL_COMMAND_TIMEOUT": "1ms"})
+    assert (ended.code, member.requests) == (1, [])
+    assert ended.err.endswith("no leader. A majority of the members must run: see trine doctor.\n")
+    assert call("get", "k", at(member), "--consistency=s") == Ended(0, b"k\nv\n")
 
 
 def said(revision, *changed, cluster=1, **fields):
