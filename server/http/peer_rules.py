@@ -75,7 +75,7 @@ def change_refusal(peer: PeerInfo, config: Config, *, has_users: bool) -> str | 
     if guard is None:
         return None
     return (
-        f"{guard}, so a peer port without TLS changes no members: use trine member or trine "
+        f"{guard}, so a peer port without TLS changes no members: use trine member, or trine "
         f"move-leader on the client port, or {_ON_THE_MACHINE}"
     )
 
