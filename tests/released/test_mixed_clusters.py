@@ -1,4 +1,4 @@
-"""Members of the released build and of this one work in one cluster, and can replace each other.
+"""Members of an earlier release and of this one work in one cluster, and can replace each other.
 
 The clients' history is checked as in `tests/cluster`: no acknowledged write is lost, no read is
 stale, and all members have the same hash.
@@ -10,13 +10,15 @@ stale, and all members have the same hash.
 import json
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from server.version import TRINE_BUILD
 from tests.cluster.test_leader_faults import passed
 from tests.cluster.trial import under_load
-from tests.released.checkout import AbsentError, lay_out
+from tests.released.checkout import PREVIOUS, AbsentError, lay_out
 from tests.released.observing import hash_of
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
@@ -32,7 +34,7 @@ PATIENCE_S = 900
 
 @pytest.fixture(scope="module")
 def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return a checkout of the released build."""
+    """Return a checkout of the first release."""
     try:
         return lay_out(tmp_path_factory.mktemp("released"))
     except AbsentError as error:
@@ -52,6 +54,29 @@ def test_members_are_upgraded_one_by_one_and_back_before_the_last(
         for number in range(3):
             trial.restart(number, TODAY)
         trial.kill_leader()
+        passed(trial, tmp_path)
+
+
+def test_members_of_the_previous_release_work_beside_this_one_and_are_told_apart(
+    tmp_path: Path,
+) -> None:
+    try:
+        previous = lay_out(tmp_path / "previous", PREVIOUS)
+    except AbsentError as error:
+        pytest.skip(str(error))
+    with under_load(tmp_path, 3, seed=7, clients=2, checkouts=(previous, TODAY, previous)) as trial:
+        old, new, _ = trial.cluster.members
+        assert [each["version"] for each in new.log_lines("starting trine")] == [TRINE_BUILD]
+        for member, build in ((old, "0.1.0"), (new, TRINE_BUILD)):
+            assert member.metrics()[f'trine_version{{version="{build}"}}'] == 1
+            doctor = partial(trine, "doctor", f"--endpoints={member.endpoint}")
+            mixed = f"Members run different releases: 0.1.0, {TRINE_BUILD}."
+            until(lambda: mixed in doctor().out, "the doctor sees one release")  # noqa: B023
+        status = trine("status", f"--endpoints={old.endpoint},{new.endpoint}", "-wjson")
+        assert [each.get("Trine") for each in json.loads(status.out)] == [None, TRINE_BUILD]
+        trial.restart(0, TODAY)
+        trial.kill_leader()
+        trial.restart(1, previous)
         passed(trial, tmp_path)
 
 
