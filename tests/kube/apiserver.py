@@ -4,6 +4,7 @@ The apiserver has default feature gates. All files are in a directory of the tes
 limit, and the test that starts a process ends it.
 """
 
+import http.client
 import json
 import os
 import signal
@@ -27,6 +28,7 @@ from jepsen.environment.ports import free_ports
 from tests.support.members import samples
 
 TOKEN = "token-of-the-test"
+HEADERS = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
 READY_S = 60.0
 CALL_S = 60.0
 LOOK_S = 0.1
@@ -111,15 +113,20 @@ class ApiServer:
 
     def call(self, method: str, path: str, body: object = None, timeout_s: float = 30.0) -> str:
         """Send a request as the administrator; raises HTTPError if the answer is an error."""
-        headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(
-            f"{self.url}{path}", data=data, headers=headers, method=method
+            f"{self.url}{path}", data=data, headers=HEADERS, method=method
         )
         with urllib.request.urlopen(request, timeout=timeout_s, context=self._context) as answer:
             text = answer.read().decode()
         assert isinstance(text, str)
         return text
+
+    def connection(self) -> http.client.HTTPSConnection:
+        """Return a connection for many requests: a handshake costs more than a write."""
+        return http.client.HTTPSConnection(
+            "127.0.0.1", self._port, timeout=CALL_S, context=self._context
+        )
 
     def metrics(self) -> dict[str, float]:
         """Return the samples of /metrics by their name and labels."""

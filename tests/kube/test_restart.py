@@ -5,6 +5,7 @@ case; all other lists count as caused by the restart.
 """
 
 import json
+import re
 import time
 
 import pytest
@@ -16,19 +17,26 @@ from tests.kube.world import Writer, objects, wait_for
 pytestmark = pytest.mark.peer
 
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
-LISTS = ("apiserver_storage_list_total", "apiserver_watch_cache_initializations_total",
-         "apiserver_terminated_watchers_total")  # fmt: skip
+LISTS = re.compile(
+    r'etcd_requests_total.*operation="list(Stream)?"'
+    r"|apiserver_watch_cache_initializations_total|apiserver_terminated_watchers_total"
+)
+"""apiserver_storage_list_total would also count each question for the current revision."""
+RENEWED = ("/registry/masterleases/", "/registry/leases/kube-system/apiserver-")
+"""The apiserver writes these every ten seconds."""
 HANDLED = "grpc_server_handled_total"
 RESTARTS = 3
 
 
 def lists(world: World) -> dict[str, float]:
     """Return each counter of lists, cache fills and ended watches, by resource."""
-    return {
+    counters = {
         name: value
         for name, value in world.server.metrics().items()
-        if name.startswith(LISTS) and "apiServerIPInfo" not in name
+        if LISTS.match(name) and "apiServerIPInfo" not in name
     }
+    assert sum(name.startswith("etcd") for name in counters) > 40, "lists are not counted"
+    return counters
 
 
 def watchers(world: World) -> float:
@@ -77,8 +85,8 @@ def test_a_killed_store_comes_back_with_everything_and_without_a_list(world: Wor
         watching.kill()
         watching.wait()
     print(f"\nserves after {up_s:.1f} s, all {watched:.0f} watches after {back_s:.1f} s")
-    assert {key: stored for key, stored in after.items() if "masterleases" not in key} == {
-        key: stored for key, stored in before.items() if "masterleases" not in key
+    assert {key: stored for key, stored in after.items() if not key.startswith(RENEWED)} == {
+        key: stored for key, stored in before.items() if not key.startswith(RENEWED)
     }
     assert lists(world) == counted
     assert seen <= uids(world)

@@ -3,12 +3,16 @@
 import json
 import threading
 import time
-import urllib.error
 from collections.abc import Callable
+from contextlib import closing
+from http import HTTPStatus
+from http.client import HTTPException
 
-from tests.kube.apiserver import ApiServer
+from tests.kube.apiserver import HEADERS, ApiServer
 
-PATIENCE_S = 30.0
+PATIENCE_S = 60.0
+PAUSE_S = 0.02
+"""Between two writes of a writer, so that a member that starts gets a share of the CPU."""
 
 
 def wait_for(what: Callable[[], bool], patience_s: float = PATIENCE_S) -> bool:
@@ -55,18 +59,22 @@ class Writer:
         self._thread.join()
 
     def _write(self) -> None:
+        path = f"/api/v1/namespaces/{self._namespace}/configmaps"
         number = 0
-        while not self._stopped.is_set():
-            number += 1
-            name = f"{self._name}-{number}"
-            body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
-            try:
-                path = f"/api/v1/namespaces/{self._namespace}/configmaps"
-                created = json.loads(self._server.call("POST", path, body))
-            except (urllib.error.URLError, OSError):
-                # Refused or unknown while the store is down: the object need not exist.
-                time.sleep(0.05)
-                continue
-            key = f"/registry/configmaps/{self._namespace}/{name}"
-            self.acknowledged[key] = int(created["metadata"]["resourceVersion"])
-            self.times.append(time.monotonic())
+        with closing(self._server.connection()) as connection:
+            while not self._stopped.wait(PAUSE_S):
+                number += 1
+                name = f"{self._name}-{number}"
+                body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
+                # After a refusal or without an answer the object need not exist.
+                try:
+                    connection.request("POST", path, json.dumps(body), HEADERS)
+                    answer = connection.getresponse()
+                    created = answer.read()
+                except (HTTPException, OSError):
+                    connection.close()
+                    continue
+                if answer.status == HTTPStatus.CREATED:
+                    key = f"/registry/configmaps/{self._namespace}/{name}"
+                    self.acknowledged[key] = int(json.loads(created)["metadata"]["resourceVersion"])
+                    self.times.append(time.monotonic())
