@@ -17,7 +17,8 @@ import shutil
 import subprocess
 import sys
 import venv
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -82,7 +83,12 @@ elected me
 """,  # noqa: W291  # a deleted key has no value
 }
 
-Install = Callable[..., Path]
+PACKAGES = {
+    "use_etcd3_py.py": ["etcd3-py==0.1.6"],
+    "use_aetcd.py": ["aetcd==1.0.0"],
+    "use_python_etcd3.py": ["etcd3==0.12.0", "protobuf==3.20.3"],
+    "use_patroni.py": ["patroni[etcd3,psycopg3]==4.1.5"],
+}
 
 
 def finished(*command: str | Path, cwd: Path | None = None) -> subprocess.CompletedProcess[str]:
@@ -96,52 +102,53 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory: pytest.TempPathFactory) -> Install:
-    """Makes a Python environment with packages; the path of its interpreter."""
-
-    def install(*packages: str) -> Path:
-        directory = tmp_path_factory.mktemp("environment")
-        # A pip of its own, and bytecode of modules that no script imports, would take most time.
-        venv.create(directory, symlinks=True)
-        pip = (sys.executable, "-m", "pip", "--python", directory / "bin/python")
-        done = finished(*pip, "install", "-q", "--no-compile", "--use-pep517", *packages)
-        if done.returncode:
-            pytest.skip(f"not installed: {done.stderr.strip().splitlines()[-1]}")
-        return directory / "bin/python"
-
-    return install
+def installs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[Path]]]:
+    """By script, the directory of its client. All install at once: they wait for the network."""
+    with ThreadPoolExecutor(len(TOLD)) as pool:
+        started = {
+            script: pool.submit(from_pypi, tmp_path_factory.mktemp("pypi"), *packages)
+            for script, packages in PACKAGES.items()
+        }
+        yield started | {"use_etcd3.js": pool.submit(from_npm, tmp_path_factory.mktemp("npm"))}
 
 
-@pytest.mark.parametrize(
-    ("script", "packages"),
-    [
-        ("use_etcd3_py.py", ["etcd3-py==0.1.6"]),
-        ("use_aetcd.py", ["aetcd==1.0.0"]),
-        ("use_python_etcd3.py", ["etcd3==0.12.0", "protobuf==3.20.3"]),
-        ("use_patroni.py", ["patroni[etcd3,psycopg3]==4.1.5"]),
-    ],
-)
-def test_a_client_of_pypi(
-    script: str, packages: list[str], member: Member, installed: Install
-) -> None:
-    done = finished(installed(*packages), HERE / script, member.endpoint)
+def from_pypi(directory: Path, *packages: str) -> Path:
+    """Make a Python environment with packages."""
+    # A pip of its own, and bytecode of modules that no script imports, would take most time.
+    venv.create(directory, symlinks=True)
+    pip = (sys.executable, "-m", "pip", "--python", directory / "bin/python")
+    require(finished(*pip, "install", "-q", "--no-compile", "--use-pep517", *packages))
+    return directory
+
+
+def from_npm(directory: Path) -> Path:
+    if shutil.which("npm") is None:
+        pytest.skip("no npm")
+    flags = ("--silent", "--no-audit", "--prefer-offline")
+    require(finished("npm", "install", *flags, "--prefix", directory, "etcd3@1.1.2"))
+    return directory
+
+
+def require(installed: subprocess.CompletedProcess[str]) -> None:
+    if installed.returncode:
+        pytest.skip(f"not installed: {(installed.stdout + installed.stderr)[-500:]}")
+
+
+@pytest.mark.parametrize("script", PACKAGES)
+def test_a_client_of_pypi(script: str, installs: dict[str, Future[Path]], member: Member) -> None:
+    done = finished(installs[script].result() / "bin/python", HERE / script, member.endpoint)
     assert done.stdout == TOLD[script], done.stderr
 
 
-def test_the_client_of_npm(member: Member, tmp_path: Path) -> None:
-    if shutil.which("npm") is None:
-        pytest.skip("no npm")
-    done = finished("npm", "install", "--silent", "--prefix", tmp_path, "etcd3@1.1.2")
-    if done.returncode:
-        pytest.skip(f"not installed: {done.stdout}{done.stderr}")
-    script = Path(shutil.copy(HERE / "use_etcd3.js", tmp_path))
+def test_the_client_of_npm(installs: dict[str, Future[Path]], member: Member) -> None:
+    script = Path(shutil.copy(HERE / "use_etcd3.js", installs["use_etcd3.js"].result()))
     done = finished("node", script, member.endpoint)
     assert done.stdout == TOLD[script.name], done.stderr
 
 
 @pytest.mark.slow
-def test_the_suite_of_etcd3gw(member: Member, installed: Install, tmp_path: Path) -> None:
-    python = installed("etcd3gw==2.8.0", "oslotest", "pytest")
+def test_the_suite_of_etcd3gw(member: Member, tmp_path: Path) -> None:
+    python = from_pypi(tmp_path / "env", "etcd3gw==2.8.0", "oslotest", "pytest") / "bin/python"
     done = subprocess.run(
         [python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--pyargs", "etcd3gw"],
         env={

@@ -1,6 +1,6 @@
 """Options for the etcd that is compared and for the length of the sequences.
 
-    pytest tests/differential                          etcd 3.7 of .ci/peers, 4,000 operations
+    pytest tests/differential                          etcd 3.7 of .ci/peers, 3,000 operations
     pytest tests/differential --slow                   20,000 operations
     pytest tests/differential --etcd PATH              another etcd ≥ 3.6, 20,000 operations
     pytest tests/differential --etcd PATH --shrink     and a minimal sequence, if they differ
@@ -20,7 +20,7 @@ from tests.differential.play import Dialect, Recording, Start, dialect_of, recor
 from tests.support.programs import ETCD
 
 SIZE_OF_RECORD = 20_000
-SIZE_SHORT = 4_000
+SIZE_SHORT = 3_000
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

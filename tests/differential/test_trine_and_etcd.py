@@ -1,4 +1,6 @@
-"""Trine compared with etcd, and with the oracle that agrees with etcd.
+"""Trine, etcd and the oracle give the same answers, and an oracle with a planted error does not.
+
+All share one recording of etcd, which takes most of the time.
 
 TRINE_ENDPOINT names a running member with an empty store and no other clients; without it the tests
 start one from this checkout.
@@ -11,11 +13,14 @@ from pathlib import Path
 
 import pytest
 
+from sim.etcd_oracle.oracle import Oracle
 from tests.differential import peers, trine
 from tests.differential.operations import described
+from tests.differential.planted import PLANTED
 from tests.differential.play import (
     Recording,
     Start,
+    is_told_apart,
     played_on_oracle,
     played_on_peer,
     recorded,
@@ -40,6 +45,34 @@ def start_trine() -> Start:
 def recording_of_trine(start_trine: Start, sequence_seed: int, sequence_size: int) -> Recording:
     """Return a sequence of all that Trine serves, with Trine's answers."""
     return recorded(start_trine, trine.DIALECT, seed=sequence_seed, size=sequence_size)
+
+
+def test_the_oracle_answers_as_etcd_does(
+    recording: Recording, start_etcd: Start, shrink: bool
+) -> None:
+    names = ("oracle", "etcd")
+    difference = report(recording.operations, recording.expected, recording.answered, names)
+    if difference and shrink:
+        difference = shrunk_report(start_etcd, recording, names)
+    assert not difference, difference
+
+
+def test_every_refusal_and_every_kind_of_compare_is_met_often(
+    recording: Recording, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with capsys.disabled():
+        print(f"\n{recording.statistics.table()}")
+    assert recording.statistics.lacking() == []
+
+
+def test_a_third_of_all_reads_is_of_the_past(recording: Recording) -> None:
+    assert recording.statistics.historical_share >= 0.3
+
+
+@pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.__name__)
+def test_a_planted_mistake_differs_from_etcd(planted: type[Oracle], recording: Recording) -> None:
+    release = recording.dialect.oracle().release
+    assert is_told_apart(planted(release), recording.operations, recording.answered)
 
 
 @pytest.mark.full

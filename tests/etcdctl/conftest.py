@@ -25,6 +25,10 @@ from tests.support.programs import ETCDCTL, OLD_ETCD
 
 assert SCRIPTS, "importing them enters their verbs"
 
+CHEAP = "--bcrypt-cost=4"
+newest_only = pytest.mark.parametrize("etcdctl", ["3.7"], indirect=True, scope="session")
+"""For a test of Trine in which etcdctl is only a means."""
+
 
 @frozen
 class Tools:
@@ -82,8 +86,8 @@ def transcripts(
     slow = bool(request.config.getoption("--slow"))
     verbs = [each for each in VERBS if each.since <= tools.version and slow >= each.is_slow]
     with (
-        running(etcd(tools.etcd, root / "etcd")) as peer,
-        running(trine_with_peers(root / "trine")) as own,
+        running(etcd(tools.etcd, root / "etcd", CHEAP)) as peer,
+        running(trine_with_peers(root / "trine", CHEAP)) as own,
         ThreadPoolExecutor(2) as pool,
     ):
         sides = [

@@ -7,7 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from tests.etcdctl.conftest import Tools
+from tests.etcdctl.conftest import Tools, newest_only
 from tests.etcdctl.normal import normal
 from tests.etcdctl.run import Ctl, Step
 from tests.support.members import Member, etcd, running, trine
@@ -65,6 +65,7 @@ def test_a_full_store_is_told_of_and_recovered_as_with_etcd(tools: Tools, tmp_pa
     assert any("database space exceeded" in step.err for step in of_trine)
 
 
+@newest_only
 @pytest.mark.parametrize("way", ["stop", "kill"])
 def test_the_alarm_outlives_a_restart(tools: Tools, tmp_path: Path, way: str) -> None:
     with running(trine(tmp_path / "trine", "--quota-backend-bytes=1000000")) as member:
