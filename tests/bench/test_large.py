@@ -9,6 +9,7 @@ from tests.bench.servers import trine
 
 
 @pytest.mark.slow
+@pytest.mark.peer
 @pytest.mark.skipif(shutil.which("g++") is None, reason="the generator needs a C++ compiler")
 @pytest.mark.parametrize(
     ("name", "rows"), [("history", 7), ("pauses", 7), ("unread", 3), ("lists", 4), ("growth", 4)]

@@ -15,6 +15,7 @@ from tests.bench.generator import Generator
 
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.peer,
     pytest.mark.skipif(shutil.which("c++") is None, reason="no C++ compiler"),
 ]
 

@@ -12,6 +12,7 @@ pytestmark = pytest.mark.full
 CHECKOUT = Path(__file__).parents[2]
 
 
+@pytest.mark.peer
 @pytest.mark.skipif(shutil.which("g++") is None, reason="the generator needs a C++ compiler")
 def test_a_short_run_measures_a_cell(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "tests.bench.run", "--only=trine", "--cells=put/512/1x1"]

@@ -31,6 +31,7 @@ def test_the_patch_for_kubeadm_names_this_version_and_mounts_its_backups():
     assert [each["mountPath"] for each in etcd["volumeMounts"]] == [config.backups.location.path]
 
 
+@pytest.mark.peer
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="there is no systemd here")
 def test_systemd_takes_the_unit(tmp_path):
     path = tmp_path / "trine.service"

@@ -19,7 +19,10 @@ from jepsen.environment.network import why_no_namespaces
 from tests.support.sources import CHECKOUT
 
 WHY_NOT = why_no_namespaces()
-pytestmark = pytest.mark.skipif(bool(WHY_NOT), reason=f"no run in namespaces: {WHY_NOT}")
+pytestmark = [
+    pytest.mark.peer,
+    pytest.mark.skipif(bool(WHY_NOT), reason=f"no run in namespaces: {WHY_NOT}"),
+]
 TRINE = [sys.executable, "-m", "server.main", "jepsen"]
 PATIENCE_S = 600
 LINKS = () if shutil.which("iptables") else ("--links=proxied",)

@@ -111,6 +111,7 @@ def test_a_member_that_still_looks_for_its_cluster_can_be_stopped(
         member.kill()
 
 
+@pytest.mark.peer
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="there is no systemd here")
 def test_systemd_takes_the_unit_of_the_documents(tmp_path: Path) -> None:
     page = (CHECKOUT / "docs" / "OPERATIONS.md").read_text(encoding="utf-8")

@@ -35,7 +35,10 @@ HISTOGRAM = "SELECT name, COUNT(*) AS n FROM kine GROUP BY name HAVING n >= 100 
 STORED_S = 60.0
 LOOK_S = 0.02
 
-pytestmark = pytest.mark.skipif(shutil.which("c++") is None, reason="no C++ compiler")
+pytestmark = [
+    pytest.mark.peer,
+    pytest.mark.skipif(shutil.which("c++") is None, reason="no C++ compiler"),
+]
 
 
 @pytest.fixture

@@ -47,6 +47,7 @@ def read(shown: Report, place: Path) -> Document:
     return after_scripts(written(shown, place), place)
 
 
+@pytest.mark.peer
 def test_the_page_of_a_correct_run_has_a_passed_cell_for_each_check(tmp_path: Path) -> None:
     seen = read(report(), tmp_path)
     assert seen.one("h1").text == "a little etcd: passed"
@@ -57,6 +58,7 @@ def test_the_page_of_a_correct_run_has_a_passed_cell_for_each_check(tmp_path: Pa
     assert seen.one("html").attributes["data-ready"] == "yes"
 
 
+@pytest.mark.peer
 def test_a_failed_run_names_the_first_failure_and_opens_there(tmp_path: Path) -> None:
     seen = read(report(lag_us=50_000), tmp_path)
     assert seen.one("h1").text.startswith("a little etcd: linear/stale-read at ")
@@ -81,6 +83,7 @@ def test_the_page_loads_nothing_and_escapes_all_text(tmp_path: Path) -> None:
     assert "<b>an error" not in text
 
 
+@pytest.mark.peer
 def test_the_command_the_logs_and_every_fault_are_there(tmp_path: Path) -> None:
     history = with_faults(simulated_run(LOAD))
     seen = read(report(history=history), tmp_path)
@@ -89,6 +92,7 @@ def test_the_command_the_logs_and_every_fault_are_there(tmp_path: Path) -> None:
     assert "All 4 faults" in page(report(history=history))
 
 
+@pytest.mark.peer
 def test_the_diagram_of_five_members_shows_faults_and_the_leader(tmp_path: Path) -> None:
     load = evolve(LOAD, members=5)
     path = written(report(load, with_faults(simulated_run(load))), tmp_path)
@@ -99,6 +103,7 @@ def test_the_diagram_of_five_members_shows_faults_and_the_leader(tmp_path: Path)
     assert seen[ERROR] < 60
 
 
+@pytest.mark.peer
 def test_a_failure_is_marked_in_the_picture(tmp_path: Path) -> None:
     path = written(report(lag_us=50_000), tmp_path)
     shot = screenshot(path, tmp_path, "theme=light", size="1500,1400")

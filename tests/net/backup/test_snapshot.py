@@ -69,6 +69,7 @@ def test_an_earlier_attempt_at_a_backup_is_replaced(tmp_path: Path) -> None:
     verify(str(tmp_path / "snap.db"))
 
 
+@pytest.mark.peer
 def test_a_snapshot_opens_in_a_foreign_sqlite(tmp_path: Path) -> None:
     command = ["sqlite3", str(_snapshot(tmp_path)), "select count(*) from kine"]
     assert subprocess.run(command, check=True, capture_output=True).stdout == b"21\n"

@@ -92,6 +92,7 @@ def test_operators_queries_run_unchanged(tmp_path: Path, query: str, expected: i
         "INSERT INTO kine(id, name) VALUES(9, 'gap-9')",
     ],
 )
+@pytest.mark.peer
 def test_a_foreign_sqlite_is_told_to_use_trine_compact(tmp_path: Path, statement: str) -> None:
     store, history = _store(tmp_path)
     with closing(store):

@@ -305,6 +305,7 @@ def test_a_foreign_writer_makes_a_batch_wait_and_loses_nothing(tmp_path: Path) -
         assert store.applied == (21, 3)
 
 
+@pytest.mark.peer
 def test_a_foreign_program_that_changes_pages_is_found_out(tmp_path: Path) -> None:
     filled(str(tmp_path)).close()
     command = ["sqlite3", str(tmp_path / "state-1.db"), "update meta set value = 7"]
@@ -313,6 +314,7 @@ def test_a_foreign_program_that_changes_pages_is_found_out(tmp_path: Path) -> No
         open_store(str(tmp_path))
 
 
+@pytest.mark.peer
 def test_every_other_connection_may_read_while_the_store_is_open(tmp_path: Path) -> None:
     query = "select count(*), max(id) from kine"
     with closing(filled(str(tmp_path))):

@@ -3,6 +3,8 @@
 from pathlib import Path
 from random import Random
 
+import pytest
+
 from sim.batches.task import Found, Outcome
 from sim.report.batch import batch_page
 from tests.support.browser import Document, screenshot
@@ -69,6 +71,7 @@ def test_ten_thousand_seeds_make_a_small_page() -> None:
     assert len(batch_page(outcomes(10_000), MARKS)) < 500_000
 
 
+@pytest.mark.peer
 def test_failures_and_marks_are_seen(tmp_path: Path) -> None:
     path = tmp_path / "batch.html"
     path.write_text(batch_page(outcomes(400), MARKS), encoding="utf-8")

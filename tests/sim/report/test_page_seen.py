@@ -12,7 +12,7 @@ from sim.report.page import page
 from tests.support.browser import Document, Shot, after_scripts, screenshot
 from tests.support.generated_histories import MadeRun, made_run, picture
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.peer
 
 OK, INFO, FAIL, ERROR = (0, 114, 178), (230, 159, 0), (176, 88, 139), (213, 0, 79)
 INK, PAPER, PARTITION, TERM_3, TERM_4 = (
