@@ -5,7 +5,8 @@ Trine is in this process. Each planted mistake in its checks has to show in the 
 
 from collections import Counter
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, closing
 from pathlib import Path
 
 import pytest
@@ -56,15 +57,17 @@ def test_the_gateway_gives_each_user_the_answers_that_etcds_gives(
     record: Record, etcd_binary: Path, tmp_path: Path
 ) -> None:
     steps = record[0].steps
-    outcomes: list[list[Outcome]] = []
+
+    def play(address: str) -> list[Outcome]:
+        with closing(GatewayEndpoint(address)) as endpoint:
+            return Player(endpoint).play(steps)
+
     with (
         peers.trine(tmp_path, *FLAGS) as ours,
         peers.etcd(etcd_binary, tmp_path, *FLAGS) as theirs,
+        ThreadPoolExecutor(2) as pool,
     ):
-        for address in (ours, theirs):
-            endpoint = GatewayEndpoint(address)
-            outcomes.append(Player(endpoint).play(steps))
-            endpoint.close()
+        outcomes = list(pool.map(play, (ours, theirs)))
     told = first_difference(steps, *outcomes, NAMES)
     assert not told, told
 
