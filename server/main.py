@@ -18,7 +18,7 @@ import click
 
 from net.disk import keep_private, no_permission
 from net.native.twins import obstacle
-from net.observe.escaping import escaped, escaped_lines
+from net.store.escaping import escaped, escaped_lines
 from server.configuration.settings import ALL_FLAGS
 from server.guards import refusal
 from server.process.stopping import end_at_signals

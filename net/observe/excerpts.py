@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from net.observe.escaping import escaped
+from net.store.escaping import escaped
 
 _CHARACTERS_MAX: Final = 80
 

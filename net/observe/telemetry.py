@@ -23,7 +23,7 @@ from typing import Final, Literal
 
 import attrs
 
-from net.observe.escaping import escaped_json
+from net.store.escaping import escaped_json
 
 DEBUG: Final = 10
 INFO: Final = 20

@@ -8,9 +8,9 @@ import json
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal, TypeAlias, get_args
 
-from net.observe.escaping import escaped, escaped_json, escaped_lines
 from net.store.connection import SqlRow, SqlValue
 from net.store.errors import StoreError
+from net.store.escaping import escaped, escaped_json, escaped_lines
 
 Mode: TypeAlias = Literal["table", "list", "csv", "json", "line", "plain"]
 """`plain` is for the console's own answers: values only."""

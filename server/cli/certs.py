@@ -9,8 +9,8 @@ from contextlib import contextmanager
 
 import click
 
-from net.observe.escaping import escaped
 from net.store.errors import StoreError
+from net.store.escaping import escaped
 from server.cli.control_requests import (
     data_dir_option,
     name_type,

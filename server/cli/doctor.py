@@ -7,7 +7,7 @@ from typing import Final
 import attrs
 import click
 
-from net.observe.escaping import escaped
+from net.store.escaping import escaped
 from server.cli.client import Access, CallError, access_of, access_options
 from server.cli.examining import Answers, examine, examine_all, waiting
 from server.cli.output import json_text, table

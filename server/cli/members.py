@@ -12,8 +12,8 @@ from typing import Final, NoReturn, TypeVar
 
 import click
 
-from net.observe.escaping import escaped
 from net.pb import rpc_pb2 as pb
+from net.store.escaping import escaped
 from server.cli.client import (
     Access,
     CallError,

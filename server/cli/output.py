@@ -27,7 +27,7 @@ from rich.progress import (
 )
 from rich.table import Table
 
-from net.observe.escaping import escaped, escaped_json, escaped_lines
+from net.store.escaping import escaped, escaped_json, escaped_lines
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

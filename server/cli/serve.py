@@ -21,8 +21,8 @@ import trio
 from click.shell_completion import CompletionItem
 
 from net.native import twins
-from net.observe.escaping import escaped_lines
 from net.observe.telemetry import Logger
+from net.store.escaping import escaped_lines
 from server.configuration.arguments import ArgumentError, ConfigFileError, Setting, read_arguments
 from server.configuration.clustering import Joined
 from server.configuration.config import Config, ConfigError, configure, data_dir_of

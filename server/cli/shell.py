@@ -19,8 +19,8 @@ import click
 from click.core import ParameterSource
 
 from core.management.database import DATABASE as MANAGEMENT
-from net.observe.escaping import escaped
 from net.store.connection import SqlRow
+from net.store.escaping import escaped
 from net.transport.tls import TlsOptions
 from server.cli.output import say, tell
 from server.cli.tabular import indented, tabular

@@ -7,8 +7,8 @@ from typing import Final
 
 import click
 
-from net.observe.escaping import escaped
 from net.pb import doctor_pb2, rpc_pb2
+from net.store.escaping import escaped
 from server.cli.client import Access, CallError, access_of, access_options, status as ask
 from server.cli.output import fields, json_text, table, tell
 from server.configuration.memory import size_text

@@ -10,7 +10,7 @@ import json
 from collections.abc import Sequence
 from typing import Final
 
-from net.observe.escaping import escaped_json, escaped_lines
+from net.store.escaping import escaped_json, escaped_lines
 
 _TAB: Final = 8
 _ALIGNED_MAX: Final = 1024

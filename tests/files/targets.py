@@ -27,11 +27,11 @@ from net.backup.dqlite import DqliteNode
 from net.backup.dqlite_directory import Replica
 from net.backup.dqlite_log import checksum
 from net.backup.facts import facts_in
-from net.observe.escaping import escaped
 from net.pb.storage_pb2 import Record
 from net.store import connection
 from net.store.batch import Identity
 from net.store.errors import StoreError
+from net.store.escaping import escaped
 from server.backups import schedule  # noqa: F401  Imported lazily elsewhere, so without coverage.
 from server.configuration import config_file, dqlite  # noqa: F401  The same.
 from server.configuration.arguments import ConfigFileError, Setting

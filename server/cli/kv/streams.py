@@ -15,7 +15,7 @@ from typing import Final
 
 import click
 
-from net.observe.escaping import escaped, escaped_lines
+from net.store.escaping import escaped, escaped_lines
 from server.cli.kv.endings import CommandError, Exit
 from server.cli.kv.formats import Key
 

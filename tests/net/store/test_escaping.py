@@ -5,7 +5,7 @@ import unicodedata
 
 import pytest
 
-from net.observe.escaping import escaped, escaped_json, escaped_lines
+from net.store.escaping import escaped, escaped_json, escaped_lines
 
 PLANE = "".join(chr(each) for each in range(0x10000) if not 0xD800 <= each <= 0xDFFF)
 REORDERING = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
