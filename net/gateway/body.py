@@ -115,7 +115,7 @@ class _MessageEnd:
         """Pass over a part of a string; return whether there may be more to read."""
         found = _after_text(data, self._at)
         begin, self._at = self._at, self._at if found is None else found.end()
-        if data[self._at : self._at + 1] == b'"':
+        if data.startswith(b'"', self._at):
             self._at += 1
             self._is_in_string = False
             return True
