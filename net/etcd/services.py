@@ -351,7 +351,7 @@ class Services:
                 call.fail(failure)
             elif name in _CHANGING_MEMBERS:
                 # Another member may have taken the right away: ask for the newest users first.
-                then = Onward(call, lambda call, _: method.begin(self, method, call, message))
+                then = Onward(call, partial(self._begin_member_change, method, message))
                 self.inputs.append(signed(QueryReceived(then, RootBarrier()), who))
             else:
                 method.begin(self, method, call, message)
@@ -365,6 +365,13 @@ class Services:
             self.inputs.append(QueryReceived(Onward(call, again), Barrier()))
         else:
             self._begin_signed(method, call, message, who)
+
+    def _begin_member_change(self, method: Method, message: bytes, call: Call, _: Answer) -> None:
+        """Start a change of members, whose message is parsed only now that its user is root."""
+        try:
+            method.begin(self, method, call, message)
+        except DecodeError as error:
+            call.fail(_unreadable(error))
 
     def _begin_long_txn(
         self,

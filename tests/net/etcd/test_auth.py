@@ -210,6 +210,12 @@ def test_members_are_changed_by_root_alone(world: GrpcWorld, root: Client) -> No
     assert root.refused(CLUSTER + "MemberRemove", remove) == (5, "etcdserver: member not found")
 
 
+@pytest.mark.parametrize("change", ["MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote"])
+def test_a_change_of_members_that_is_not_protobuf_is_refused(root: Client, change: str) -> None:
+    code, text = root.refused(CLUSTER + change, b"\xd4\x08M")
+    assert (code, text[:33]) == (13, "grpc: error unmarshalling request")
+
+
 def test_only_root_has_passwords_hashed(world: GrpcWorld, root: Client) -> None:
     ann = world.connect()
     log_in(ann, "ann", "pass")
