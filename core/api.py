@@ -120,6 +120,7 @@ class Core:
     def execute(self, operation: Range | _Write) -> Answer:
         """Answer an operation as etcd does. Raises RequestError."""
         node = self._node
+        answer: Answer
         if isinstance(operation, Range):
             answer = check_range(operation) or read(node.state, operation, node.counts)
         else:
