@@ -84,7 +84,7 @@ from core.mvcc.quota import cost_of
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
 from core.mvcc.weight import is_light
-from core.requests.admission import Admission, change_refusal, needs_no_look
+from core.requests.admission import Admission, change_refusal, is_harmless, needs_no_look
 from core.requests.leader_requests import ForwardedRequests
 from core.requests.local_queries import answer_query, is_local
 from core.requests.long_reads import LongReads
@@ -279,7 +279,7 @@ class Node:
         """Propose a client's command, unless it would become too much."""
         sequence = self._sequence + 1
         failure = None
-        if type(command) is not Put and not (type(command) is Txn and is_light(command)):
+        if not is_harmless(plain(command)):
             failure = self._admission.admit(self.state, command, self.counts, sequence)
         if failure is None:
             payload = encode((self.config.origin, sequence), command)

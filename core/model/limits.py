@@ -15,6 +15,9 @@ TXN_KEYS_MAX = 500_000
 """Keys that the compares and reads of a transaction may visit beyond two passes over the store."""
 TXN_ANSWER_BYTES_MAX = 64 << 20
 """Bytes that the reads of a transaction may return beyond the size of the store."""
+KEPT_BYTES_MAX = 64 << 20
+"""Values that a member's puts under way store once more: `ignore_value` names one in a few bytes,
+and the quota sees it only when it is applied."""
 ANSWER_BYTES_MAX = (1 << 31) - 1
 """The longest message that etcd sends."""
 REQUEST_BYTES_MAX = 1_572_864

@@ -4,8 +4,8 @@ A few bytes name a range of any size, and one transaction can name it thousands 
 leave room for two passes over the store and one copy of it, so only a transaction that repeats
 itself exceeds them. Its branches are weighed apart; a nested transaction counts with both.
 
-Cost: O(log n) for each part, and the reads themselves where they return so many keys that their
-size matters.
+Cost: O(log n) for each part, and the reads themselves where there are more than two, or where they
+return so many keys that their size matters.
 """
 
 from bisect import bisect_left
@@ -14,7 +14,12 @@ from itertools import accumulate
 
 from core.model.errors import Failure
 from core.model.keys import span_end
-from core.model.limits import ANSWER_BYTES_MAX, TXN_ANSWER_BYTES_MAX, TXN_KEYS_MAX
+from core.model.limits import (
+    ANSWER_BYTES_MAX,
+    REQUEST_BYTES_MOST,
+    TXN_ANSWER_BYTES_MAX,
+    TXN_KEYS_MAX,
+)
 from core.model.operations import Compare, Operation, Put, Range, SortOrder, SortTarget, Txn
 from core.model.records import Version
 from core.mvcc.ranges import PageCounts, fetch_limit, read
@@ -24,12 +29,21 @@ from core.mvcc.superseded import framed_size
 
 def is_light(txn: Txn) -> bool:
     """Whether a transaction is within the limits at any state: one compare, one operation."""
-    success, failure = txn.success, txn.failure
-    return (
-        len(txn.compares) < 2
-        and (not success or (len(success) == 1 and type(success[0]) is not Txn))
-        and (not failure or (len(failure) == 1 and type(failure[0]) is not Txn))
-    )
+    compares, success, failure = txn
+    if len(compares) > 1 or len(success) > 1 or len(failure) > 1:
+        return False
+    for op in success + failure:  # hot path
+        if op.ignore_value if type(op) is Put else type(op) is Txn:
+            return False
+    return True
+
+
+def kept_bytes(state: State, op: Operation) -> int:
+    """Return the size of the values that puts with `ignore_value` store once more."""
+    if type(op) is Txn:
+        return max(sum(kept_bytes(state, each) for each in ops) for ops in (op.success, op.failure))
+    kept = state.index.live.get(op.key) if type(op) is Put and op.ignore_value else None
+    return 0 if kept is None else kept.value_size
 
 
 def is_too_heavy(
@@ -37,7 +51,7 @@ def is_too_heavy(
 ) -> bool:
     """Whether a transaction visits too many keys, or returns too many bytes.
 
-    `put_bytes_max`: the size of the largest put. Without `compares` only the reads count.
+    `put_bytes_max`: the size of this member's largest put. Without `compares` only reads count.
     """
     keys_max = TXN_KEYS_MAX + 2 * (len(state.index.live) + len(state.index.history))
     bytes_max = min(TXN_ANSWER_BYTES_MAX + put_bytes_max + state.resident_bytes, ANSWER_BYTES_MAX)
@@ -46,7 +60,10 @@ def is_too_heavy(
         visited = list(map(branch.visited, branch.reads))
         if sum(visited) + (branch.compared() if compares else 0) > keys_max:
             return True
-        if sum(map(_copied_keys, branch.reads, visited)) * put_bytes_max > bytes_max:
+        # Another member, or this one before a restart, may have admitted larger puts. Two reads
+        # return those twice at most.
+        largest_bytes = put_bytes_max if len(visited) <= 2 else REQUEST_BYTES_MOST
+        if sum(map(_copied_keys, branch.reads, visited)) * largest_bytes > bytes_max:
             sizes = (branch.copied_bytes(query, counts) for query in branch.reads)
             if any(total > bytes_max for total in accumulate(sizes)):
                 return True

@@ -17,7 +17,13 @@ from core.auth.users import escaped_size, user_row
 from core.events.inputs import CommandReceived
 from core.model.checks import check_member
 from core.model.errors import REQUEST_TOO_LARGE, TOO_MANY_REQUESTS, TXN_READS_TOO_MUCH, Failure
-from core.model.limits import ALARMS_MAX, AUTH_ROW_BYTES_MAX, ENCODED_PER_BYTE_MAX, PACK_BYTES_MAX
+from core.model.limits import (
+    ALARMS_MAX,
+    AUTH_ROW_BYTES_MAX,
+    ENCODED_PER_BYTE_MAX,
+    KEPT_BYTES_MAX,
+    PACK_BYTES_MAX,
+)
 from core.model.operations import (
     AlarmSet,
     Command,
@@ -32,11 +38,11 @@ from core.model.operations import (
 )
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
-from core.mvcc.weight import is_light, is_too_heavy
+from core.mvcc.weight import is_light, is_too_heavy, kept_bytes
 
 _LINE_BYTES = 16
 """What a line of a role or user has beside its names and keys."""
-_NEVER_REFUSED = frozenset((Put, DeleteRange, LeaseGrant, LeaseRevoke))
+_NEVER_REFUSED = frozenset((DeleteRange, LeaseGrant, LeaseRevoke))
 """Frequent commands to which `Admission` has no objection."""
 _command: Callable[[CommandReceived], Command] = itemgetter(1)
 
@@ -50,10 +56,14 @@ def needs_no_look(state: State, received: Sequence[CommandReceived], largest_byt
         if any(map(refusal, repeat(state), commands)):
             return False
         commands = map(plain, map(_command, received))
-    for command in commands:
-        if type(command) not in _NEVER_REFUSED and not (type(command) is Txn and is_light(command)):
-            return False
-    return True
+    return all(map(is_harmless, commands))
+
+
+def is_harmless(command: Command) -> bool:
+    """Whether a command passes `Admission` at any state."""
+    if type(command) is Put:
+        return not command.ignore_value
+    return is_light(command) if type(command) is Txn else type(command) in _NEVER_REFUSED
 
 
 def change_refusal(command: MembersChange) -> Failure | None:
@@ -63,18 +73,39 @@ def change_refusal(command: MembersChange) -> Failure | None:
     return check_member(command.peer_urls) if type(command) is MemberUpdate else None
 
 
+class _UnderWay:
+    """The bytes that some of this member's proposals will add once they are applied."""
+
+    __slots__ = ("_added", "_bytes", "_waiting")
+
+    def __init__(self, waiting: Container[int]) -> None:
+        self._waiting = waiting
+        self._added: deque[tuple[int, int]] = deque()
+        """(sequence, bytes), oldest first."""
+        self._bytes = 0
+
+    def admit(self, sequence: int, size_bytes: int, room_bytes: int) -> Failure | None:
+        """Count a proposal, unless those before it leave too little of the room."""
+        added = self._added
+        while added and added[0][0] not in self._waiting:
+            self._bytes -= added.popleft()[1]
+        if added and self._bytes + size_bytes > room_bytes:
+            return TOO_MANY_REQUESTS
+        added.append((sequence, size_bytes))
+        self._bytes += size_bytes
+        return None
+
+
 class Admission:
     """The limits of one member that depend on the state."""
 
-    __slots__ = ("_granted_bytes", "_grants", "_put_bytes_max", "_waiting")
+    __slots__ = ("_grants", "_kept", "_put_bytes_max")
 
     def __init__(self, put_bytes_max: int, waiting: Container[int]) -> None:
         """`waiting`: the sequence numbers of this member's proposals without an outcome."""
         self._put_bytes_max = put_bytes_max
-        self._waiting = waiting
-        self._grants: deque[tuple[int, int]] = deque()
-        """(sequence, bytes that it adds to a row) of the grants under way."""
-        self._granted_bytes = 0
+        self._grants = _UnderWay(waiting)
+        self._kept = _UnderWay(waiting)
 
     def admit(
         self, state: State, command: Command, counts: PageCounts, sequence: int
@@ -82,7 +113,10 @@ class Admission:
         """Return why a command is refused; None if it may be proposed with this sequence."""
         command = plain(command)
         if type(command) is Txn:
-            return self.txn_refusal(state, command, counts)
+            heavy = self.txn_refusal(state, command, counts)
+            return heavy or self._admit_kept(state, command, sequence)
+        if type(command) is Put:
+            return self._admit_kept(state, command, sequence)
         if type(command) is AlarmSet:
             is_new = command.raised and (command.member, command.kind) not in state.alarms
             return TOO_MANY_REQUESTS if is_new and len(state.alarms) >= ALARMS_MAX else None
@@ -106,15 +140,12 @@ class Admission:
         """Whether the reads of an admitted transaction are still within the limits."""
         return not is_too_heavy(state, txn, counts, self._put_bytes_max, compares=False)
 
+    def _admit_kept(self, state: State, write: Put | Txn, sequence: int) -> Failure | None:
+        size_bytes = kept_bytes(state, write)
+        return self._kept.admit(sequence, size_bytes, KEPT_BYTES_MAX) if size_bytes else None
+
     def _admit_grant(self, row_bytes: int, names: bytes, sequence: int) -> Failure | None:
-        grants = self._grants
-        while grants and grants[0][0] not in self._waiting:
-            self._granted_bytes -= grants.popleft()[1]
-        added_bytes = escaped_size(names) + _LINE_BYTES
-        if row_bytes + added_bytes > AUTH_ROW_BYTES_MAX:
+        added_bytes, room_bytes = escaped_size(names) + _LINE_BYTES, AUTH_ROW_BYTES_MAX - row_bytes
+        if added_bytes > room_bytes:
             return REQUEST_TOO_LARGE
-        if row_bytes + added_bytes + self._granted_bytes > AUTH_ROW_BYTES_MAX:
-            return TOO_MANY_REQUESTS
-        grants.append((sequence, added_bytes))
-        self._granted_bytes += added_bytes
-        return None
+        return self._grants.admit(sequence, added_bytes, room_bytes)
