@@ -122,7 +122,7 @@ def writing(member: Member) -> Iterator[dict[int, bytes]]:
     def write_on() -> None:
         endpoint = Endpoint(member.endpoint)
         number = 0
-        while not is_over.is_set():
+        while not is_over.wait(0.002):
             number += 1
             key = b"/registry/live/%d" % number
             answer = put(endpoint, key)
