@@ -169,9 +169,14 @@ class Handshakes:
         sock, listener = shake.sock, shake.listener
         assert isinstance(sock, ssl.SSLSocket)
         assert listener.tls is not None
-        names = certificate_names(sock)
-        is_guest = listener.tls.is_guest(names)
-        refusal = None if is_guest else listener.tls.refusal(names)
+        try:
+            names = certificate_names(sock)
+            is_guest = listener.tls.is_guest(names)
+            refusal = None if is_guest else listener.tls.refusal(names)
+        except (ValueError, ssl.SSLError) as error:
+            # OpenSSL verifies a certificate whose names are no text, or no address.
+            self._drop(shake, f"cannot read the certificate: {error}")
+            return
         if refusal is not None:
             self._drop(shake, refusal)
             return

@@ -2,15 +2,21 @@
 
 import socket
 from collections.abc import Callable
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from net.transport.listen import Listener, ListenUrl, Role, listen
 from net.transport.sockets import MEMBER_HANDSHAKES_MAX, EpollSockets
 from net.transport.tls import ServerTls, TlsOptions
-from tests.support.certificates import Authority
+from tests.support.certificates import Authority, Files, client_context
 from tests.support.loopback import Lines
 
 
@@ -79,3 +85,53 @@ def test_as_many_clients_as_allowed_leave_the_door_open_for_members(stack: ExitS
         assert turn(sockets, came)
         assert found.count(Role.CLIENT) == 3
     sockets.close()
+
+
+@pytest.mark.parametrize(
+    "names",
+    [b"\x82\x02\xff\xfe", b"\x86\x01\xff", b"\x87\x03abc"],
+    ids=["host not in UTF-8", "URI not in UTF-8", "address of 3 bytes"],
+)
+def test_a_trusted_certificate_with_an_unreadable_name_is_rejected(
+    names: bytes, tmp_path: Path
+) -> None:
+    authority, lines = Authority(tmp_path), Lines()
+    own, odd = authority.issue("m1", "127.0.0.1"), signed_with(names, tmp_path)
+    options = TlsOptions(
+        own.cert_file, own.key_file, trusted_ca_file=odd.cert_file, allowed_hostnames=("10.0.0.1",)
+    )
+    peers = listen(
+        ListenUrl("https", "127.0.0.1", 0), Role.PEER, tls=ServerTls(options, lines.log, alpn=())
+    )
+    context = client_context(authority.ca_file, odd)
+    with (
+        closing(EpollSockets([peers], lines.log)) as sockets,
+        ExitStack() as stack,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        shaken = pool.submit(
+            context.wrap_socket, dialled(stack, peers), server_hostname="127.0.0.1"
+        )
+        assert turn(sockets, lambda: lines.having("rejected connection on TLS listener") > 0)
+        shaken.result().close()
+        assert sockets.accept() is None
+
+
+def signed_with(names: bytes, directory: Path) -> Files:
+    """Write a self-signed certificate with these alternative names, in DER."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    owner = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "odd")])
+    extension = x509.UnrecognizedExtension(
+        x509.OID_SUBJECT_ALTERNATIVE_NAME, bytes((0x30, len(names))) + names
+    )
+    made = (
+        x509.CertificateBuilder(owner, owner, key.public_key(), 7)
+        .not_valid_before(datetime.now(UTC) - timedelta(days=1))
+        .not_valid_after(datetime.now(UTC) + timedelta(days=1))
+        .add_extension(extension, critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    pair = directory / "odd.pem"
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    pair.write_bytes(made.public_bytes(Encoding.PEM) + private)
+    return Files(str(pair), str(pair), 7)
