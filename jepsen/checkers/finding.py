@@ -22,7 +22,8 @@ WORDS: Final = {
         "Mutual exclusion: each holder of a lock sees what the previous one wrote."
     ),
     "faults/broken": (
-        "Under a fault a member recovers or refuses to start, and administrative requests succeed."
+        "Under a fault a member recovers or refuses to start, and administrative requests succeed. "
+        "No request fails with an internal error."
     ),
     "convergence/witnesses": "All members report the same changes at each revision.",
 }

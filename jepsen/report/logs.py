@@ -1,7 +1,10 @@
-"""Reads the ends of members' logs for the report."""
+"""Reads members' logs: their ends for the report, and the internal errors in them."""
 
 from pathlib import Path
 from typing import Final
+
+from jepsen.checkers.finding import Finding
+from net.transport.boundary import LOG_LINE
 
 TAIL_BYTES: Final = 24_000
 LINE_MAX: Final = 600
@@ -12,6 +15,16 @@ def tails(directory: Path) -> dict[str, str]:
     if not directory.is_dir():
         return {}
     return {path.stem: tail(path) for path in sorted(directory.glob("*.log"))}
+
+
+def internal_errors(directory: Path) -> list[Finding]:
+    """Return a finding for each member in whose log a request has failed by a bug."""
+    found: list[Finding] = []
+    for path in sorted(directory.glob("*.log")):
+        with path.open(encoding="utf-8", errors="replace") as lines:
+            if first := next((line for line in lines if LOG_LINE in line), None):
+                found.append(Finding.under_fault(path.stem, first.strip()[:LINE_MAX], 0))
+    return found
 
 
 def tail(path: Path) -> str:

@@ -32,6 +32,7 @@ from jepsen.environment.registry import Registry, clean_up_ended_runs
 from jepsen.environment.servers import Endpoints, ServerError, server_of
 from jepsen.nemesis.fault import EVERY_MS
 from jepsen.nemesis.selection import MissingNeedError, RunNemeses, SelectedNemeses, select_nemeses
+from jepsen.report.logs import internal_errors
 from jepsen.report.page import write_page
 from jepsen.runs.phases import BOUNDS, Say, Trial
 from jepsen.workloads.catalogue import named
@@ -219,6 +220,7 @@ class _Run:
         began_s = time.monotonic()
         workloads = [each.name for each in named(self.asked.load.workload)]
         seen = nemeses.findings() if nemeses is not None else []
+        seen += internal_errors(out / "members")
         judgement = judge(history, workloads, as_linear=self.asked.as_linear, seen=seen)
         judged_s = time.monotonic() - began_s
         for note in nemeses.notes() if nemeses is not None else []:
