@@ -6,7 +6,8 @@ arguments, in whatever encoding.
 
 import os
 import time
-from typing import Any, Final
+from collections.abc import Callable
+from typing import Any, Final, TypeVar
 
 import attrs
 import click
@@ -33,6 +34,7 @@ RANGE_DELAY_S: Final = 2.0
 """As in etcdctl: `del KEY VALUE` is an easy mistake, and deletes all keys between the two."""
 
 _REQUEST_BYTES_MAX: Final = 2 << 20
+_COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])
 _RANGE = pb.RangeRequest
 _ORDERS: Final = {"": _RANGE.NONE, "ASCEND": _RANGE.ASCEND, "DESCEND": _RANGE.DESCEND}
 _TARGETS: Final = {
@@ -49,7 +51,7 @@ _prefix = click.option("--prefix", is_flag=True, help="All keys that begin with 
 _from_key = click.option("--from-key", is_flag=True, help="All keys from KEY on, in byte order.")
 
 
-def _number(flag: str, text: str) -> Any:
+def _number(flag: str, text: str) -> Callable[[_COMMAND], _COMMAND]:
     return click.option(flag, type=int64, default="0", metavar="N", help=text)
 
 

@@ -44,9 +44,10 @@ class Format:
             yield from self._simple(response)
         elif self.name == "fields":
             yield from self._fields(response)
+        elif isinstance(response, pb.WatchResponse):
+            yield from _json_of_watch(response)
         else:
-            is_watch = isinstance(response, pb.WatchResponse)
-            yield from _json_of_watch(response) if is_watch else _json(response)
+            yield from _json(response)
             yield b"\n"
 
     def _simple(self, response: Response) -> Iterator[bytes]:
@@ -152,7 +153,7 @@ def _json_of_watch(response: pb.WatchResponse) -> Iterator[bytes]:
     """Yield the structure of etcd's client, which etcdctl prints in place of the message."""
     yield b'{"Header":%s,"Events":' % b"".join(_json(response.header))
     yield from _json_list(response.events) if response.events else [b"null"]
-    yield b',"CompactRevision":%d,"Canceled":%s,"Created":false,"CancelReason":%s}' % (
+    yield b',"CompactRevision":%d,"Canceled":%s,"Created":false,"CancelReason":%s}\n' % (
         response.compact_revision,
         _truth(response.canceled),
         json.dumps(response.cancel_reason).encode(),

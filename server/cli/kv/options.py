@@ -101,7 +101,7 @@ def global_flag(*names: str, **settings: Any) -> Callable[[_COMMAND], _COMMAND]:
 def shared_options(command: _COMMAND) -> _COMMAND:
     """Add the flags for output and connection; `format_of` and `access_from` read them."""
     command = access_options(command)
-    for name, settings in {
+    flags: dict[str, dict[str, Any]] = {
         "--insecure-skip-tls-verify": {"is_flag": True, "hidden": True},
         "--insecure-transport": {
             "type": bool,
@@ -124,7 +124,8 @@ def shared_options(command: _COMMAND) -> _COMMAND:
             "help": "Try the next endpoint if one does not answer for this long.",
         },
         "--hex": {"is_flag": True, "help": "Print keys and values as \\xNN."},
-    }.items():
+    }
+    for name, settings in flags.items():
         command = global_flag(name, **settings)(command)
     write_out = global_flag(
         "--write-out", "-w", default="simple", metavar="FORMAT", help="simple, json or fields."

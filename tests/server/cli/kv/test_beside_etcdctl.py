@@ -97,6 +97,8 @@ def test_a_member_that_is_down_gives_the_same_exit_code(etcdctl, tmp_path, flags
 
 @pytest.mark.parametrize("flags", FORMATS[:4])
 def test_a_watch_prints_the_same(etcdctl, members, flags):
+    # An earlier w/end would be printed as a previous value, and look like the ending.
+    ask(members, "KV/DeleteRange", pb.DeleteRangeRequest(key=b"w/end"))
     first = ask(members, "KV/Put", pb.PutRequest(key=b"w/" + ODD, value=ODD, lease=0x1F))
     ask(members, "KV/Put", pb.PutRequest(key=b"w/" + ODD, value=b"2"))
     ask(members, "KV/DeleteRange", pb.DeleteRangeRequest(key=b"w/", range_end=b"w0"))
