@@ -34,7 +34,9 @@ _WITHOUT_DATA: Final = frozenset({"sim", "jepsen"})
 _WITH_OWN_FAULTS: Final = frozenset({"serve", "sim", "jepsen"})
 
 _KV: Final = "server.cli.kv.commands"
-_SWITCHES: Final = frozenset({"--hex", "--insecure-skip-tls-verify"})
+_SWITCHES: Final = frozenset(
+    {"--debug", "--hex", "--insecure-skip-tls-verify", "--insecure-transport"}
+)
 """The global flags of etcdctl that take no value."""
 
 # Name -> (module that has a click command of that name, one line for the list of commands).
@@ -116,6 +118,7 @@ class _Commands(click.Group):
             formatter.write_dl(rows)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        args = _command_first(args)
         if args and args[0].startswith("-"):
             name = args[0].lstrip("-").partition("=")[0]
             if name in ALL_FLAGS and name not in ("version", "help"):
@@ -124,7 +127,7 @@ class _Commands(click.Group):
                     "write: trine serve " + " ".join(args),
                     ctx,
                 )
-        return super().parse_args(ctx, _command_first(args))
+        return super().parse_args(ctx, args)
 
 
 def _command_first(args: list[str]) -> list[str]:

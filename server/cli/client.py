@@ -107,7 +107,8 @@ class _Duration(click.ParamType[float]):
         """Return the seconds; fails with what to write."""
         ns = duration.parse(str(value))
         if ns is None or ns <= 0:
-            self.fail(f'"{value}" is not a duration: write 5s, 500ms or 1m30s.', param, ctx)
+            fault = "a duration" if ns is None else "above zero"
+            self.fail(f'"{value}" is not {fault}: write 5s, 500ms or 1m30s.', param, ctx)
         return ns / duration.SECOND_NS
 
 

@@ -90,7 +90,8 @@ def on_any_member(
         advice = "Start a member (trine serve), or name one that runs with --endpoints"
     # etcdctl waits for a connection only to log in; else it is the request that fails.
     code = Exit.ERROR if was_reached or access.login is None else Exit.BAD_CONNECTION
-    raise CommandError(code, f"{'; '.join(map(str, faults.values()))}. {advice}")
+    told = "; ".join(map(str, faults.values()))
+    raise CommandError(code, f"{told}{'' if told.endswith(('.', '?')) else '.'} {advice}")
 
 
 def may_succeed_elsewhere(fault: CallError) -> bool:

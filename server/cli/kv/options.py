@@ -45,18 +45,12 @@ class EtcdctlCommand(click.Command):
         formatter.write_text(_EPILOG)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse the words; `--prefix=true` and `-w=json` are taken too."""
+        """Parse the words as Go does; see `_respelled`."""
         end = args.index("--") if "--" in args else len(args)
         ctx.meta[AFTER_DASHES] = len(args[end + 1 :])
-        switches = {
-            name
-            for param in self.params
-            if isinstance(param, click.Option) and param.is_flag
-            for name in param.opts
-        }
-        words = [each for word in args[:end] for each in _respelled(word, switches)]
+        words, switches = _respelled(args[:end], self.params)
         try:
-            return super().parse_args(ctx, [*words, *args[end:]])
+            rest = super().parse_args(ctx, [*words, *args[end:]])
         except click.NoSuchOption as fault:
             hint = "A key or value that begins with a dash goes after --; see --help"
             _end(ctx, Exit.ERROR, f"{fault.format_message()} {hint}")
@@ -65,6 +59,8 @@ class EtcdctlCommand(click.Command):
             _end(ctx, Exit.BAD_ARGUMENTS if is_file else Exit.ERROR, fault.format_message())
         except click.UsageError as fault:
             _end(ctx, Exit.ERROR, fault.format_message())
+        ctx.params.update(switches)
+        return rest
 
     def invoke(self, ctx: click.Context) -> object:
         """Run the command; report an error in one line."""
@@ -78,13 +74,33 @@ class EtcdctlCommand(click.Command):
             sys.exit(Exit.INTERRUPTED)
 
 
-def _respelled(word: str, switches: set[str]) -> list[str]:
-    name, equals, value = word.partition("=")
-    if equals and name == "-w":
-        return [name, value]
-    if name in switches and value in _TRUTH:
-        return [name] if _TRUTH[value] else []
-    return [word]
+def _respelled(args: list[str], params: list[click.Parameter]) -> tuple[list[str], dict[str, bool]]:
+    """Return the words as click reads them, and the switches that they set, by parameter.
+
+    Go takes `--prefix=false` and `-w=json`, and joins the lists of several `--endpoints`.
+    """
+    options = {
+        name: param for param in params if isinstance(param, click.Option) for name in param.opts
+    }
+    words: list[str] = []
+    switches: dict[str, bool] = {}
+    endpoints: list[str] = []
+    waiting = iter(args)
+    for word in waiting:
+        name, equals, value = word.partition("=")
+        option = options.get(name)
+        if option is None or (option.is_flag and equals and value not in _TRUTH):
+            words.append(word)
+        elif option.is_flag:
+            switches[str(option.name)] = _TRUTH[value] if equals else True
+        elif (given := value if equals else next(waiting, None)) is None:
+            words.append(word)
+        elif name == "--endpoints":
+            endpoints.append(given)
+            words += [name, ",".join(endpoints)]
+        else:
+            words += [name, given]
+    return words, switches
 
 
 def _end(context: click.Context, code: Exit, sentence: str) -> NoReturn:
@@ -104,9 +120,9 @@ def shared_options(command: _COMMAND) -> _COMMAND:
     flags: dict[str, dict[str, Any]] = {
         "--insecure-skip-tls-verify": {"is_flag": True, "hidden": True},
         "--insecure-transport": {
-            "type": bool,
+            "is_flag": True,
             "default": True,
-            "help": "With false, endpoints without a scheme use TLS even without --cacert.",
+            "help": "With =false, endpoints without a scheme use TLS even without --cacert.",
         },
         "--keepalive-timeout": {
             "type": DURATION,

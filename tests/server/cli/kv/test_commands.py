@@ -93,6 +93,26 @@ def test_variables_are_etcdctls_and_flags_may_stand_before_the_command(member):
     )
 
 
+def test_flags_are_read_as_go_reads_them(trine, tmp_path):
+    assert trine("--max-request-bytes=99", "--insecure-transport", "put", "go/a", "1") == OK
+    plain, in_hex = Ended(0, b"go/a\n1\n"), {**PATIENT, "ETCDCTL_HEX": "true"}
+    assert trine("get", "go/a", "--hex=false", env=in_hex) == plain
+    assert trine("get", "go/", "--prefix", "--prefix=false") == Ended(0, b"")
+    assert trine("get", "--insecure-transport", "go/a", "--password", "--hex=true") == plain
+    assert trine("get", "go/a", "--endpoints", f"unix://{tmp_path}/absent") == plain
+
+
+@pytest.mark.parametrize(
+    ("words", "variable", "has_tls"),
+    [([], None, False), ([], "true", False), ([], "false", True), (["=false"], None, True)],
+)
+def test_insecure_transport_is_on_unless_it_is_switched_off(trine, words, variable, has_tls):
+    env = {**PATIENT, "ETCDCTL_INSECURE_TRANSPORT": variable}
+    flags = [f"--insecure-transport{word}" for word in words]
+    ended = trine("get", "any", *flags, *["--command-timeout=1ms"] * has_tls, env=env)
+    assert (ended.code, "https://" in ended.err) == (int(has_tls), has_tls)
+
+
 def test_ctrl_c_in_the_pause_before_a_range_is_deleted_deletes_nothing(trine, monkeypatch):
     def interrupted(_):
         raise KeyboardInterrupt
@@ -140,6 +160,8 @@ def test_a_watch_of_a_compacted_revision_says_where_the_history_begins(trine, me
         ("get a --rev=9223372036854775808", 1, "Invalid value for '--rev'"),
         ("get a --rev=999999999", 1, "future revision; trine status shows the newest"),
         ("get a --order=up", 4, '--order cannot be "UP": write ASCEND or DESCEND'),
+        ("get a --dial-timeout=0s", 1, '"0s" is not above zero'),
+        ("--debug get a", 1, "No such option"),
         ("get a -w table", 4, "write simple, json or fields"),
         ("get a --min-mod-rev=3 --max-mod-rev=2", 4, "so no key can match"),
         ("get a --insecure-skip-tls-verify", 4, "give the members' authority as --cacert"),
