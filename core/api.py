@@ -118,8 +118,9 @@ class Core:
     def execute(self, operation: LeaseRevoke) -> LeaseRevokeAnswer: ...
 
     def execute(self, operation: Range | _Write) -> Answer:
-        """Answer an operation as etcd does. Raises RequestError."""
+        """Answer an operation as etcd does. Raises RequestError, and TypeError for text."""
         node = self._node
+        _require_bytes(operation)
         answer: Answer
         if isinstance(operation, Range):
             answer = check_range(operation) or read(node.state, operation, node.counts)
@@ -214,6 +215,13 @@ def _refusal(command: _Write) -> Failure | None:
     raise TypeError(f"{command!r} is not an operation of core.api")
 
 
+def _require_bytes(part: object) -> None:
+    """Raise TypeError for a key or value that is not bytes: a read of text would find nothing."""
+    for name in ("key", "range_end", "value"):
+        if not isinstance(given := getattr(part, name, b""), bytes):
+            raise TypeError(f"{type(part).__name__}.{name} takes bytes, not {type(given).__name__}")
+
+
 def _require_types(txn: Txn) -> None:
     """Raise TypeError for what no request on the wire can say, and the core does not expect."""
     waiting: list[object] = [txn]
@@ -221,10 +229,11 @@ def _require_types(txn: Txn) -> None:
         match waiting.pop():
             case Txn(compares, success, failure):
                 for each in compares:
+                    _require_bytes(each)
                     if isinstance(each.operand, bytes) != (each.target == CompareTarget.VALUE):
                         raise TypeError(f"{each!r}: VALUE takes bytes, other targets a number")
                 waiting += (*success, *failure)
-            case Range() | Put() | DeleteRange():
-                pass
+            case Range() | Put() | DeleteRange() as operation:
+                _require_bytes(operation)
             case other:
                 raise TypeError(f"{other!r} cannot be part of a Txn")

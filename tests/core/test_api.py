@@ -57,6 +57,8 @@ def test_a_failed_operation_has_etcds_error_and_changes_nothing(operation, failu
     [
         "put",
         Put("a", "text"),
+        Range("a"),
+        Range(b"a", None),
         Put(b"a", b"1", lease=1 << 70),
         Txn((Compare(CompareResult.EQUAL, CompareTarget.VALUE, b"a", b"", 5),), (), ()),
         Txn((Compare(CompareResult.LESS, CompareTarget.MOD, b"a", b"", b"5"),), (), ()),
