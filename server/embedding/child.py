@@ -11,7 +11,6 @@ import os
 import signal
 import socket
 import sys
-from collections.abc import Sequence
 from contextlib import suppress
 from threading import Thread
 
@@ -48,11 +47,10 @@ class _Manager(ServiceManager):
     """The parent in the place of systemd: it only learns that the member is ready."""
 
     parent: socket.socket = attrs.field(kw_only=True)
-    urls: Sequence[str] = attrs.field(kw_only=True)
 
     def _send(self, *lines: str) -> bool:
         if "READY=1" in lines and not self._is_ready:
-            _tell(self.parent, ready=self.urls)
+            _tell(self.parent, ready=self.client_urls)
         return True
 
 
@@ -72,9 +70,8 @@ def main(parent: socket.socket) -> int:
         _tell(parent, failure=str(fault))
         return 2
     log = _Log(open_log(config.logging, outputs).sink, parent=parent)
-    urls = [str(url) for url in config.listen_client]
     with twins.chosen(native=config.wants_native):
-        code = run_logged(config, log, _Manager(log, "parent", parent=parent, urls=urls))
+        code = run_logged(config, log, _Manager(log, "parent", parent=parent))
     outputs.close()
     return code
 

@@ -156,9 +156,12 @@ class OsPlatform:
         """Bind the listening sockets. Raises ListenError and TlsConfigError."""
         keep_private()
         _raise_file_limit(log)
-        urls = (*config.listen_client, *config.listen_http, *config.listen_metrics)
-        self._urls = [str(url) for url in urls]
-        self._sockets = EpollSockets(_listeners(config, log), log)
+        listeners = _listeners(config, log)
+        wanted = (*config.listen_client, *config.listen_http, *config.listen_metrics)
+        bound = [str(each.url) for each in listeners if each.role is not Role.PEER]
+        self._urls = bound[len(bound) - len(wanted) :]  # The control socket, if any, is first.
+        self._manager.client_urls = self._urls[: len(config.listen_client)]
+        self._sockets = EpollSockets(listeners, log)
         return self._sockets
 
     def directory(self, config: Config) -> Directory:

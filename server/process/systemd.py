@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 import socket
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import attrs
@@ -32,6 +32,8 @@ class ServiceManager:
     address: str = ""
     watchdog_s: float | None = None
     """Time without a watchdog notification after which it kills a member that is ready."""
+    client_urls: Sequence[str] = attrs.field(default=(), init=False)
+    """Where the member listens for gRPC, once it does, with the ports that it got."""
     _is_ready: bool = attrs.field(default=False, init=False)
     _is_stopping: bool = attrs.field(default=False, init=False)
     _status: str = attrs.field(default="", init=False)

@@ -67,6 +67,7 @@ def test_wrong_settings_are_refused_at_once(flags: dict[str, object], sentence: 
         configure(**flags)
 
 
+@pytest.mark.full
 def test_a_damaged_or_missing_snapshot_is_neither_whole_nor_restored(snapshot: Path) -> None:
     whole = snapshot.read_bytes()
     snapshot.write_bytes(whole[:-100] + bytes([whole[-100] ^ 1]) + whole[-99:])
@@ -123,8 +124,9 @@ def test_an_encrypted_cluster_is_restored_and_becomes_ready_together(snapshot: P
 
 
 @pytest.mark.full
-def test_a_member_that_cannot_start_says_why() -> None:
-    with Member(named("a")):
+def test_a_member_names_the_port_that_it_got_or_why_it_cannot_start() -> None:
+    with Member(configure(name="a", listen_client_urls="http://127.0.0.1:0")) as first:
+        save_snapshot(first.client_urls[0], "saved.db", timeout_s=60)
         twin = Member(named("b", data_dir="a.trine"))
         with pytest.raises(MemberError, match=r"b has ended: .*a\.trine"), twin:
             pytest.fail("two members share a directory")
