@@ -20,15 +20,19 @@ _COMMIT_DIGITS: Final = 7
 
 
 def build_of(root: str) -> str:
-    """Return the release, then `+` and the commit of the packages below `root`, if it is known.
+    """Return the release, then `+` and the commit of the packages below `root`, if it is known."""
+    commit = commit_of(root)
+    return f"{TRINE_VERSION}+{commit[:_COMMIT_DIGITS]}" if commit else TRINE_VERSION
 
-    `.ci/package` writes the commit into the file `server/commit`; a checkout has it in `.git`.
-    Changes that are not committed do not show. This reads a few small files and starts no process.
+
+def commit_of(root: str) -> str:
+    """Return the commit of the packages below `root`; "" if it is unknown.
+
+    A wheel has it in the file `server/commit`; a checkout has it in `.git`. Changes that are not
+    committed do not show. This reads a few small files and starts no process.
     """
     commit = _text(root, "server", "commit") or _checked_out(root)
-    if not re.fullmatch("[0-9a-f]{40,64}", commit):
-        return TRINE_VERSION
-    return f"{TRINE_VERSION}+{commit[:_COMMIT_DIGITS]}"
+    return commit if re.fullmatch("[0-9a-f]{40,64}", commit) else ""
 
 
 def _checked_out(root: str) -> str:

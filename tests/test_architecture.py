@@ -69,7 +69,7 @@ OWNERS = {
     "prometheus_client": {"server/http"},
     "pysyncobj": {"net/raft/pysyncobj"},
     "rich": {"server/cli", "sim/batches"},
-    "setuptools": {"net/native"},
+    "setuptools": {"net/native", "server"},
     "sortedcontainers": {"core/mvcc"},
     "trio": {
         "net/transport",

@@ -1,10 +1,14 @@
 """A build names its release, and its commit where that is known."""
 
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from server.version import TRINE_VERSION, build_of
+from tests.support.sources import CHECKOUT
 
 COMMIT, OTHER = "1a2b3c4" + "d" * 33, "f" * 40
 ON_MAIN = {".git/HEAD": "ref: refs/heads/main"}
@@ -45,3 +49,15 @@ def test_a_build_names_its_commit(files: dict[str, str], tmp_path: Path) -> None
 )
 def test_without_a_commit_it_names_its_release(files: dict[str, str], tmp_path: Path) -> None:
     assert build_with(tmp_path, files) == TRINE_VERSION
+
+
+@pytest.mark.full
+def test_pip_installs_the_commit_of_a_checkout(tmp_path: Path) -> None:
+    build_with(tmp_path, {".git/HEAD": COMMIT, "build/server/commit": OTHER, "README.md": ""})
+    for name in ("server/__init__.py", "server/version.py", "server/building.py",
+                 "net/native/building.py", "pyproject.toml"):  # fmt: skip
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(CHECKOUT / name, tmp_path / name)
+    setup = [sys.executable, "-c", "import setuptools; setuptools.setup()"]
+    subprocess.run([*setup, "build_py", "--build-lib=build"], cwd=tmp_path, check=True)
+    assert build_of(str(tmp_path / "build")) == f"{TRINE_VERSION}+1a2b3c4"
