@@ -29,6 +29,10 @@ _NAME: Final = re.compile(r"[0-9a-f]{16}-([0-9a-f]{16})\.wal")
 _METADATA, _ENTRY, _STATE, _CRC = 1, 2, 3, 4
 _HEAD_BYTES: Final = 8
 _SECTOR_BYTES: Final = 512
+_RECORD_HEAD: Final = re.compile(
+    rb"\x08[\x01-\x7f]\x10[\x80-\xff]{0,4}[\x00-\x7f]\x1a([\x80-\xff]{0,8}[\x01-\x7f])"
+)
+"""Type and checksum of a record, and the size of its data."""
 
 
 class Log(NamedTuple):
@@ -115,6 +119,9 @@ def _frames(disk: Disk, path: str) -> Iterator[_Frame]:
         size = head & (1 << 56) - 1
         padding = head >> 56 & 7 if head >> 63 else 0
         at += _HEAD_BYTES
+        if _stated_size(data, at) not in (None, size):
+            # Else it would pass for an unfinished write, and all records behind it were lost.
+            raise StoreError(f"{path} is damaged at {at}")
         body = data[at : at + size + padding]
         try:
             record = Record.FromString(body[:size]) if len(body) == size + padding else None
@@ -124,6 +131,15 @@ def _frames(disk: Disk, path: str) -> Iterator[_Frame]:
         if record is None:
             return
         at += size + padding
+
+
+def _stated_size(data: bytes, at: int) -> int | None:
+    """Return the size of a record by its own first bytes; None if they do not tell it."""
+    head = _RECORD_HEAD.match(data, at)
+    if head is None:
+        return None
+    varint: bytes = head[1]
+    return head.end() - at + sum((byte & 0x7F) << 7 * place for place, byte in enumerate(varint))
 
 
 def _checked(

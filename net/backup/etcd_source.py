@@ -222,9 +222,8 @@ def _require_possible(command: object) -> None:
     if isinstance(command, Put) and not command.key:
         raise ValueError("it puts an empty key")
     if isinstance(command, Txn):
-        operations: Sequence[object] = (*command.success, *command.failure)
-        for operation in operations:
-            if operation is None:
+        for operation in (*command.success, *command.failure):
+            if not operation:  # `txn_command` gives None for it.
                 raise ValueError("its transaction has an empty operation")
             _require_possible(operation)
 

@@ -25,10 +25,12 @@ from net.store.batch import Identity
 from net.store.files import state_path, sweep
 from server.configuration.atomic_files import replace_file, sync_directory
 from server.configuration.data_directories import TOOK_OVER
+from server.configuration.numbers import whole
 from server.encryption.directory import format_text
 from server.process.refusals import RefusedToStartError
 
 _WORK: Final = "taking-over"
+_LINE_BYTES_MAX: Final = 100
 
 
 def take_over(data: str, wal_dir: str, log: Logger, disk: Disk | None = None) -> RealLock | None:
@@ -42,8 +44,14 @@ def take_over(data: str, wal_dir: str, log: Logger, disk: Disk | None = None) ->
     if not os.path.exists(os.path.join(data, "format")):
         _copy(data, wal_dir, log, disk or RealDisk())
     lock = hold(os.path.join(data, DATABASE), alone=True)
-    with open(os.path.join(data, TOOK_OVER), encoding="ascii") as file:
-        known = int(file.readline().split()[-1])
+    with open(os.path.join(data, TOOK_OVER), encoding="ascii", errors="replace") as file:
+        known = whole(file.readline(_LINE_BYTES_MAX).strip().rpartition(" ")[2], (1 << 64) - 1)
+    if known is None:
+        lock.release()
+        raise RefusedToStartError(
+            f"{data}/{TOOK_OVER} is damaged, so it is unknown whether etcd has run here since "
+            f"Trine took over. To go on with Trine's data, move {data}/member away"
+        )
     if known != _transaction(data):
         lock.release()
         raise RefusedToStartError(

@@ -13,7 +13,7 @@ import pytest
 
 from core.model.limits import LEASE_TTL_S_MAX
 from core.mvcc.loading import load
-from net.backup import snapshot
+from net.backup import etcd_log, snapshot
 from net.backup.bbolt import PAGE_BYTES
 from net.backup.dqlite import DqliteNode
 from net.backup.dqlite_directory import Replica
@@ -27,6 +27,7 @@ from net.store import schema
 from net.store.batch import Identity
 from net.store.errors import StoreError
 from server.cli.k8s_dqlite import listens
+from server.process.refusals import RefusedToStartError
 from server.process.takeover import take_over
 from tests.files import making
 from tests.files.making import APPLIED, BUCKETS, HEAD, change, entry, place, request
@@ -300,6 +301,32 @@ NEXT = APPLIED + 1
 def test_a_log_of_etcd_with_right_checksums_is_checked(tmp_path: Path, records, why: str) -> None:
     directory = making.etcd_directory(tmp_path / "e", making.etcd_log((*HEAD, *records)))
     assert re.search(why, refusal(directory))
+
+
+@pytest.mark.parametrize("byte", range(7))
+def test_a_damaged_size_in_etcds_log_is_not_taken_for_its_end(tmp_path: Path, byte: int) -> None:
+    log = bytearray(making.etcd_log() + bytes(100_000))
+    at = len(making.etcd_log(making.RECORDS[:4]).removesuffix(bytes(64)))
+    log[at + byte] ^= 0x10
+    directory = making.etcd_directory(tmp_path / "e", bytes(log))
+    assert refusal(directory).endswith(f".wal is damaged at {at + 8}")
+
+
+def test_a_log_of_etcd_that_ends_within_a_record_has_the_records_before(tmp_path: Path) -> None:
+    records = *HEAD, entry(NEXT, b""), entry(NEXT + 1, request(put=pb.PutRequest(key=b"k" * 200)))
+    whole, before = making.etcd_log(records)[:-64], len(making.etcd_log(records[:-1])) - 64
+    for size in range(before, len(whole)):
+        (tmp_path / f"{0:016x}-{0:016x}.wal").write_bytes(whole[:size])
+        log = etcd_log.read(RealDisk(), str(tmp_path), APPLIED)
+        assert [each.Index for each in log.entries] == [NEXT]
+
+
+def test_a_damaged_note_of_a_takeover_is_refused(tmp_path: Path) -> None:
+    making.etcd_database(tmp_path / "member/snap/db")
+    (tmp_path / "format").touch()
+    (tmp_path / "took-over").write_bytes(b"\xff")
+    with pytest.raises(RefusedToStartError, match="took-over is damaged"):
+        take_over(str(tmp_path), "", None)
 
 
 HUGE_BATCH = pack("<Q", 300) + pack("<QB3xI", 1, 1, 0xFFFFFFF8) * 300
