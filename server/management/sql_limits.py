@@ -34,10 +34,13 @@ def memory_for(directory: str) -> int:
     generations = files.generations(disk, directory)
     if not generations:
         raise StoreError(f"{directory} holds no store")
-    path = files.state_path(directory, generations[0])
-    for each in (path, files.wal_path(disk, path)):
-        with suppress(FileNotFoundError):  # A stopped member has no WAL.
-            store_bytes += disk.size_bytes(each)
+    for generation in generations:
+        # Any of them may be the store, beside one that is being written or deleted.
+        path, size_bytes = files.state_path(directory, generation), 0
+        for each in (path, files.wal_path(disk, path)):
+            with suppress(FileNotFoundError):  # A stopped member has no WAL.
+                size_bytes += disk.size_bytes(each)
+        store_bytes = max(store_bytes, size_bytes)
     wanted, use = _BASE_BYTES + _STORE_FACTOR * store_bytes, memory_use()
     if not use.limit_bytes:
         return wanted

@@ -11,8 +11,9 @@ import attrs
 import pytest
 
 from net.backup.saving import python_environment
+from server.configuration.memory import MemoryUse
 from server.http.queries import Query, answer_to
-from server.management import sql_process
+from server.management import sql_limits, sql_process
 from tests.support.stores import filled
 
 pytestmark = pytest.mark.full
@@ -52,6 +53,13 @@ def test_rows_come_back_also_for_a_statement_longer_than_a_pipe(directory, tmp_p
 def test_a_query_fails_at_its_memory_limit(directory, statement):
     status, document = answered(directory, statement)
     assert (status, document["error"][:26]) == (400, "the query needs more than ")
+
+
+def test_the_memory_limit_follows_the_store_beside_other_generations(tmp_path, monkeypatch):
+    monkeypatch.setattr(sql_limits, "memory_use", lambda: MemoryUse(0, 0, "this machine"))
+    for name, size in {"state-1.db-shm": 1, "state-2.db": 1000, "state-3.db": 10}.items():
+        (tmp_path / name).write_bytes(bytes(size))
+    assert sql_limits.memory_for(str(tmp_path)) == (256 << 20) + 4000
 
 
 def test_the_deadline_ends_a_query_inside_a_function(directory):
