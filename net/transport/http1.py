@@ -90,10 +90,13 @@ class Http1Pending:
     """An answer that comes later: pass it to `answer` in any later turn of the reactor.
 
     `is_wanted` becomes false when the client has disconnected; answering then has no effect.
+    Over TCP a client that has left looks like one that only sends nothing more. With `patience_ms`
+    such a client counts as disconnected that long after its request: for costly answers.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, patience_ms: int | None = None) -> None:
         self.is_wanted = True
+        self.patience_ms = patience_ms
         self._response: Http1Response | None = None
         self._then: Callable[[Http1Response], None] | None = None
 
@@ -277,6 +280,8 @@ class Http1Connection:
             self._end("closed by the client")
         else:
             self._is_draining = True
+            if (patience_ms := self._patience_ms) is not None:
+                self.next_deadline_ms = self._now_ms + patience_ms
 
     def take(self, limit: int) -> bytes:
         """Return output, at most `limit` bytes and b"" if there is none."""
@@ -303,8 +308,12 @@ class Http1Connection:
         """Close the connection if a request took too long to arrive, or it was idle too long."""
         self._now_ms = now_ms
         is_answering = self._awaited is not None or self._exchange is not None
-        if not is_answering and now_ms >= self.next_deadline_ms:
+        if now_ms < self.next_deadline_ms:
+            return
+        if not is_answering:
             self._end("no request in time")
+        elif self._patience_ms is not None:
+            self._end("closed by the client")
 
     def lost(self) -> None:
         """Note that the connection is lost: the pending answer is no longer wanted."""
@@ -320,6 +329,12 @@ class Http1Connection:
         exchange, self._exchange = self._exchange, None
         if exchange is not None:
             exchange.lost()
+
+    @property
+    def _patience_ms(self) -> int | None:
+        """How long a client that sends nothing more waits for its answer; None: without limit."""
+        _, is_ended = self._h11.trailing_data
+        return self._awaited.patience_ms if self._awaited is not None and is_ended else None
 
     @property
     def _is_held(self) -> bool:

@@ -73,6 +73,8 @@ TICK_S: Final = 0.25
 SQL_WAITING_MAX: Final = 8
 SQL_ROWS_MAX: Final = 100_000
 SQL_BYTES_MAX: Final = 32 << 20
+SQL_PATIENCE_MS: Final = 2_000
+"""A caller that has closed its side of the connection gets only an answer that is so quick."""
 SQL_REST_DIVISOR: Final = 10
 """A tenth of a query's time passes before the next begins: a WAL with readers cannot restart."""
 _PATH_MAX: Final = 107
@@ -448,7 +450,7 @@ class Control:
         self._sql = deque(each for each in self._sql if each[-1].is_wanted)
         if len(self._sql) >= SQL_WAITING_MAX:
             return fault("too many queries are waiting", HTTPStatus.SERVICE_UNAVAILABLE)
-        pending = Http1Pending()
+        pending = Http1Pending(SQL_PATIENCE_MS)
         self._sql.append((text_in(fields, "statement"), str(fields.get("database")), pending))
         self._has_sql.set()
         return pending

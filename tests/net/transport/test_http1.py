@@ -224,6 +224,27 @@ def test_the_end_of_the_client_leaves_the_answer_under_way() -> None:
     assert client.connection.closing
 
 
+@pytest.mark.parametrize(
+    ("patience_ms", "has_ended", "waited_ms", "is_wanted"),
+    [
+        (2_000, True, 1_999, True),
+        (2_000, True, 2_000, False),
+        (2_000, False, IDLE_MS_MAX, True),
+        (None, True, IDLE_MS_MAX, True),
+    ],
+)
+def test_a_costly_answer_is_given_up_soon_after_the_end_of_the_client(
+    patience_ms: int | None, has_ended: bool, waited_ms: int, is_wanted: bool
+) -> None:
+    pending = Http1Pending(patience_ms)
+    client = Client(pending)
+    client.says(GET)
+    if has_ended:
+        client.connection.eof()
+    client.connection.tick(NOW_MS + waited_ms)
+    assert (pending.is_wanted, client.connection.closing) == (is_wanted, not is_wanted)
+
+
 def test_a_drain_finishes_the_request_under_way() -> None:
     client = Client()
     client.says(GET[:20])

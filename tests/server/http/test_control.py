@@ -301,6 +301,12 @@ def test_a_change_without_an_answer_ends_unknown() -> None:
     here.member.asked[0][1].fail(Failure(14, "late"))
 
 
+def test_a_query_does_not_wait_long_for_a_caller_that_has_closed_its_side() -> None:
+    answer = world().post("/control/sql", statement="SELECT 1")
+    assert isinstance(answer, Http1Pending)
+    assert answer.patience_ms == 2_000
+
+
 def test_a_query_runs_beside_and_its_fault_is_an_answer(tmp_path: Path) -> None:
     here = world(str(tmp_path))
     answers = [here.post("/control/sql", statement="SELECT 1") for _ in range(SQL_WAITING_MAX)]
