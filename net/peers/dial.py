@@ -116,7 +116,9 @@ class ThreadDialler:
             names = CertificateNames()
             if is_secure:
                 assert self.context is not None, "INV-PEER-JUDGED"
-                secure = self.context().wrap_socket(sock, server_hostname=parts.hostname)
+                context = self.context()
+                sock.getpeername()  # Raises if it was reset meanwhile: `wrap_socket` would leak it.
+                secure = context.wrap_socket(sock, server_hostname=parts.hostname)
                 sock = secure
                 names = certificate_names(secure)
                 refused = self.judge(names)

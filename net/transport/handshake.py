@@ -202,8 +202,10 @@ class Handshakes:
             error=reason,
         )
         self._forget(shake)
-        self._poll.unregister(shake.handle)
-        shake.sock.close()
+        # A `wrap_socket` that fails, as on a connection that was reset, closes the descriptor.
+        if shake.sock.fileno() >= 0:
+            self._poll.unregister(shake.handle)
+            shake.sock.close()
 
     def _forget(self, shake: _Handshake) -> None:
         del self.pending[shake.handle]

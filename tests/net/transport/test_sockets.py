@@ -398,6 +398,30 @@ def test_a_long_answer_passes_through_tls_whole(
     run(main)
 
 
+@pytest.mark.parametrize(
+    "sent", [b"", b"\x16", b"\x16\x03\x01\x02\x00", b"GET / HTTP/1.1\r\n", PREFACE]
+)
+@pytest.mark.parametrize("has_tls", [True, False])
+def test_a_connection_that_is_reset_before_it_is_accepted_ends_only_itself(
+    authority: Authority, tls_options: TlsOptions, sent: bytes, has_tls: bool
+) -> None:
+    async def main() -> None:
+        listener, plain = secure(tls_options), tcp()
+        async with serving(EchoApplication(), listener, plain):
+            target = listener if has_tls else plain
+            # Blocking calls: the reactor sees the bytes and the reset at once.
+            with socket.socket() as rude:
+                rude.connect(("127.0.0.1", target.url.port))
+                rude.send(sent)
+                rude.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            speaker = await dial_tls(listener, client_context(authority.ca_file))
+            await speaker.send_all(PREFACE + b"hello")
+            assert await read_exactly(speaker, 5) == b"HELLO"
+            await trio.aclose_forcefully(speaker)
+
+    run(main)
+
+
 @pytest.mark.full
 def test_silent_handshakes_are_closed_in_time_and_delay_no_client(
     authority: Authority, tls_options: TlsOptions
