@@ -13,6 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
+from server.version import commit_of
 from sim.batches.runner import parting
 from sim.batches.task import Task
 from sim.generation.plan_file import write_plan
@@ -27,12 +28,7 @@ class CheckoutError(Exception):
 
 def head() -> str:
     """Return the short hash of the checkout's commit; "" outside of a Git checkout."""
-    if not (ROOT / ".git").exists():
-        return ""
-    done = subprocess.run(
-        ("git", "-C", str(ROOT), "rev-parse", "--short", "HEAD"), capture_output=True, check=False
-    )
-    return done.stdout.decode().strip() if done.returncode == 0 else ""
+    return commit_of(str(ROOT))[:7]
 
 
 def traces_of(plan: Plan, commit_a: str, commit_b: str, *, tier: int) -> str:

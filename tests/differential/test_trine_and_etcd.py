@@ -90,6 +90,7 @@ def test_trine_answers_as_the_oracle_does(
     assert not told, told
 
 
+@pytest.mark.full
 def test_the_sequence_for_trine_meets_everything_often(recording_of_trine: Recording) -> None:
     assert not recording_of_trine.statistics.lacking()
     assert recording_of_trine.statistics.historical_share >= 0.3

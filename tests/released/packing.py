@@ -5,6 +5,7 @@ out, and so is the reserve: it is 64 MiB of noise, which each start writes if it
 """
 
 import subprocess
+import tarfile
 import tempfile
 from pathlib import Path
 
@@ -26,4 +27,6 @@ def pack(directory: Path, file: Path) -> None:
 def unpack(file: Path, directory: Path) -> None:
     """Restore the contents, with the zeros as holes."""
     directory.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "-xJf", str(file), "--no-same-owner", "-C", str(directory)], check=True)
+    with tarfile.open(file) as packed:
+        packed.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
+        packed.extractall(directory)

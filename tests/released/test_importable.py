@@ -31,6 +31,7 @@ def test_a_module_that_moved_knows_its_new_path_alone() -> None:
     assert module.__spec__.name == "core.requests.timeouts"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "first", ["core.node", "net.driver", "server.member", "sim.tier1", "jepsen.harm"]
 )

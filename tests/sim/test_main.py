@@ -134,6 +134,7 @@ def test_a_script_is_in_order_of_time() -> None:
     assert plan == Plan(1, plan.options, plan.items)
 
 
+@pytest.mark.full
 def test_a_commit_is_unpacked_beside_the_working_tree(tmp_path: Path) -> None:
     root, here = tmp_path / "root", tmp_path / "here"
     git = ("git", "-C", str(root), "-c", "user.name=t", "-c", "user.email=t@t")

@@ -4,9 +4,10 @@
     pytest --full     all that CI runs; so does naming a file or a folder
     pytest --slow     also the tests that take minutes
 
-The quick run needs no program but Python: a test of it that starts another one fails.
+The quick run needs no program but Python: its tests cannot start another one.
 """
 
+import errno
 import os
 import shutil
 import subprocess
@@ -19,8 +20,9 @@ import pytest
 
 FIRST = (
     "tests/operators/", "tests/sim/test_bugs_quick.py", "tests/native/test_digests.py",
-    "tests/kube/", "tests/cluster/", "tests/released/", "tests/jepsen/", "tests/server/",
-    "tests/outside/", "tests/moving/", "tests/sim/",
+    "tests/kube/", "tests/entrances/", "tests/etcdctl/", "tests/mutation/", "tests/crash/",
+    "tests/cluster/", "tests/released/", "tests/jepsen/", "tests/server/", "tests/outside/",
+    "tests/moving/", "tests/differential/", "tests/sim/",
 )  # fmt: skip
 """A file runs in one process. Long files start first, so that all processes end together."""
 
@@ -31,8 +33,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """The suite runs on up to four cores. Named tests run in one process, or in `-n`."""
-    return 0 if config.getoption("file_or_dir", None) else min(4, len(os.sched_getaffinity(0)))
+    """The suite runs on up to four cores. Named tests run in one process, or in `-n`.
+
+    The full run has one process more: many of its tests wait for the timers of real members.
+    """
+    if config.getoption("file_or_dir", None):
+        return 0
+    return min(4, len(os.sched_getaffinity(0))) + config.getoption("--full")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -57,7 +64,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
         program = os.fsdecode(args if isinstance(args, str | bytes | Path) else args[0])
         found = shutil.which(program)
         if found and Path(found).absolute().parent != Path(sys.executable).parent:
-            pytest.fail(f"to run {program}, a test needs the marker full")
+            raise FileNotFoundError(errno.ENOENT, "only for tests with the marker full", program)
         start(process, args, *more, **options)
 
     with pytest.MonkeyPatch.context() as patch:

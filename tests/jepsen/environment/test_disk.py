@@ -9,6 +9,8 @@ import pytest
 
 from jepsen.environment import disk
 
+pytestmark = pytest.mark.full
+
 WHY_NOT = disk.why_no_disks()
 
 

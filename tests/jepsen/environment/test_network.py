@@ -51,6 +51,7 @@ def test_machines_of_one_run_reach_only_each_other(make: Make) -> None:
         assert listening.wait(10) == 0
 
 
+@pytest.mark.full
 @with_namespaces
 def test_a_runs_network_is_invisible_on_this_machine(make: Make) -> None:
     before = subprocess.run(["ip", "-br", "link"], capture_output=True, check=True).stdout
@@ -59,6 +60,7 @@ def test_a_runs_network_is_invisible_on_this_machine(make: Make) -> None:
     assert before == after
 
 
+@pytest.mark.full
 @with_namespaces
 def test_a_network_is_removed_with_its_run(tmp_path: Path) -> None:
     registry = Registry(token_hex(3), tmp_path)

@@ -72,6 +72,7 @@ def test_a_new_rate_does_not_make_the_clock_jump(
     assert all(0 <= gap <= clock.SLACK_S for gap in seen), "never back, hardly ahead"
 
 
+@pytest.mark.full
 @pytest.mark.skipif(LIBRARY is None, reason="libfaketime is not installed")
 def test_a_process_runs_at_its_files_rate_and_never_goes_back(tmp_path: Path) -> None:
     cluster = OneProcess(tmp_path)

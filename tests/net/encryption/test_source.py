@@ -9,6 +9,7 @@ from net.encryption.source import KeySource
 from tests.support.encryption import NEW, OLD
 
 
+@pytest.mark.full
 def test_a_file_and_a_command_give_their_keys_in_order(tmp_path: Path) -> None:
     path = tmp_path / "my keys"
     path.write_text(f"# ours\n{NEW.line()}\n  {OLD.line()[:44]}", "utf-8-sig", newline="\r\n")
@@ -23,6 +24,7 @@ def test_a_line_that_is_no_key_is_named_and_not_quoted(tmp_path: Path, line: str
     assert line not in str(caught.value)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("command", "told"),
     [
@@ -39,6 +41,7 @@ def test_a_command_without_keys_is_refused_with_the_reason(command: str, told: s
         KeySource(command=command).read()
 
 
+@pytest.mark.full
 def test_a_command_that_hangs_is_ended() -> None:
     with pytest.raises(KeysUnreadable, match="did not end within"):
         KeySource(command="sleep 600", timeout_s=0.05).read()

@@ -121,7 +121,11 @@ def test_any_history_verifies_compacted_or_not(order, seed, tmp_path):
     ("planted", "words"),
     [
         (lambda rows: [(*row[:9], b"other") for row in rows], "other data than the member had"),
-        (lambda rows: [row for row in rows if row[0] != 7], "an inconsistent store"),
+        (lambda rows: [row for row in rows if row[0] != 7], "revision 8 has no change"),
+        (
+            lambda rows: [(*row[:5], row[5] * 2 - 1 + (row[0] == 7), *row[6:]) for row in rows],
+            "an inconsistent store",
+        ),
     ],
 )
 def test_a_wrong_snapshot_is_not_stored_and_prunes_nothing(order, planted, words, monkeypatch):

@@ -235,6 +235,7 @@ def test_every_command_names_the_missing_key_and_changes_nothing(
     assert stamps(left) == before
 
 
+@pytest.mark.full
 def test_the_released_build_refuses_an_encrypted_directory(left: Path, tmp_path: Path) -> None:
     member, before = trine(left / "data", log=tmp_path / "log"), stamps(left)
     try:
