@@ -24,6 +24,7 @@ Kind = Literal["certificate", "private key"]
 
 _VERSION: Final = 0xA0
 """The tag of the version field, which comes first in every certificate that is not version 1."""
+_ISSUER_FIELD, _SUBJECT_FIELD = 2, 4
 _KEY_FIELD: Final = 5
 """The place of subjectPublicKeyInfo among the fields from the serial number on."""
 _BLOCK: Final = re.compile(r"^-----BEGIN ([A-Z0-9 ]+)-----\s", re.MULTILINE)
@@ -71,6 +72,22 @@ def key_fingerprint(certificate: bytes) -> str:
     except DerError:
         return ""
     return sha256(encoded(SEQUENCE, key)).hexdigest()
+
+
+def names_as_issuer(certificate: bytes, authority: bytes) -> bool:
+    """Whether a certificate that is no root names an authority as its issuer; both in DER."""
+    try:
+        issuer, own, subject = (
+            expect(next(islice(_fields(each), place, None), None), SEQUENCE)
+            for each, place in (
+                (certificate, _ISSUER_FIELD),
+                (certificate, _SUBJECT_FIELD),
+                (authority, _SUBJECT_FIELD),
+            )
+        )
+    except DerError:
+        return False
+    return issuer == subject != own
 
 
 def shown_chain(sock: ssl.SSLSocket | ssl.SSLObject) -> tuple[bytes, ...]:

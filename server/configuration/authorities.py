@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from net.transport.certificates import certificates_in, key_fingerprint, read_pem
+from net.transport.certificates import certificates_in, key_fingerprint, names_as_issuer, read_pem
 from server.configuration.config import Config
 from server.configuration.settings import Notice
 
@@ -22,9 +22,15 @@ def shares_authority(config: Config) -> bool:
     if client.trusted_ca_file is None or peer.trusted_ca_file is None:
         return client.trusted_ca_file == peer.trusted_ca_file  # Both: those of the machine.
     try:
-        return not _keys_in(client.trusted_ca_file).isdisjoint(_keys_in(peer.trusted_ca_file))
+        of_clients = certificates_in(read_pem(client.trusted_ca_file)[0])
+        of_peers = certificates_in(read_pem(peer.trusted_ca_file)[0])
     except OSError:
         return True  # The listeners keep their old authorities, which may be the same.
+    # By key: a renewed certificate of an authority verifies the same signatures.
+    if not set(map(key_fingerprint, of_clients)).isdisjoint(map(key_fingerprint, of_peers)):
+        return True
+    # The peer port also accepts what an intermediate below one of its authorities signs.
+    return any(names_as_issuer(each, above) for each in of_clients for above in of_peers)
 
 
 def authority_notices(config: Config) -> Iterator[Notice]:
@@ -35,8 +41,3 @@ def authority_notices(config: Config) -> Iterator[Notice]:
             "member's on the peer port, where users and roles do not hold",
             {"instead": "--peer-cert-allowed-cn, or another --peer-trusted-ca-file"},
         )
-
-
-def _keys_in(path: str) -> set[str]:
-    # By key: a renewed certificate of an authority verifies the same signatures.
-    return set(map(key_fingerprint, certificates_in(read_pem(path)[0])))

@@ -5,6 +5,7 @@ import json
 import pytest
 import trustme
 
+from net.transport.certificates import certificates_in, names_as_issuer
 from net.transport.http1 import Http1Pending, Http1Request
 from net.transport.listen import PeerInfo, Role
 from server.configuration.authorities import authority_notices
@@ -100,13 +101,18 @@ def test_web_pages_are_refused_and_members_are_not(headers, peer, status):
         ("one", (), True),
         ("other one", (), True),
         ("other", (), False),
+        ("above", (), True),
+        ("beside", (), False),
         ("one", ("--peer-cert-allowed-cn=a",), False),
     ],
 )
 def test_one_authority_for_both_ports_is_a_warning_and_no_sql_past_users(
     tmp_path, of_peers, more, is_shared
 ):
-    pems = {name: trustme.CA().cert_pem.bytes() for name in ("one", "other")}
+    above = trustme.CA()
+    below = {name: above.create_child_ca() for name in ("one", "beside")}
+    authorities = {"above": above, "other": trustme.CA(), **below}
+    pems = {name: each.cert_pem.bytes() for name, each in authorities.items()}
     (tmp_path / "clients").write_bytes(pems["one"])
     (tmp_path / "peers").write_bytes(b"".join(pems[name] for name in of_peers.split()))
     flags = (
@@ -117,3 +123,8 @@ def test_one_authority_for_both_ports_is_a_warning_and_no_sql_past_users(
     assert len(list(authority_notices(configured(*flags)))) == is_shared
     assert refusal(control(*flags), MEMBER, "sql") is None
     assert refusal(control(*flags, has_users=True), MEMBER, "sql") == (USERS if is_shared else None)
+
+
+def test_a_root_is_below_no_authority_of_the_same_name():
+    (root,) = certificates_in(trustme.CA().cert_pem.bytes().decode())
+    assert not names_as_issuer(root, root)
