@@ -4,10 +4,11 @@ from pathlib import Path
 from typing import Final
 
 from jepsen.checkers.finding import Finding
-from net.transport.boundary import LOG_LINE
 
 TAIL_BYTES: Final = 24_000
 LINE_MAX: Final = 600
+INTERNAL_ERROR: Final = "internal error: a request failed"
+"""How a member's log line about such an error begins."""
 
 
 def tails(directory: Path) -> dict[str, str]:
@@ -22,7 +23,7 @@ def internal_errors(directory: Path) -> list[Finding]:
     found: list[Finding] = []
     for path in sorted(directory.glob("*.log")):
         with path.open(encoding="utf-8", errors="replace") as lines:
-            if first := next((line for line in lines if LOG_LINE in line), None):
+            if first := next((line for line in lines if INTERNAL_ERROR in line), None):
                 found.append(Finding.under_fault(path.stem, first.strip()[:LINE_MAX], 0))
     return found
 
