@@ -5,8 +5,8 @@ members. A *template* is a process that imports what `trine serve` always import
 child for each start. The child runs `server.main` with its own arguments, log and process id; what
 a member imports later, it still imports itself.
 
-A start that the template's state would change (another environment, umask or limit) gets a new
-interpreter. The scripts of `tests/operators` and the harness always start new interpreters.
+A start with another environment, umask or limit gets another template, so a member inherits the
+same as from a new interpreter. The scripts of `tests/operators` and the harness always start new interpreters.
 """
 
 import atexit
@@ -80,12 +80,12 @@ Process = subprocess.Popen[bytes] | Forked
 
 def start(command: Sequence[str], checkout: Path, log: IO[bytes]) -> Process:
     """Start a program in a checkout, without input and with all output in the log."""
-    if list(command[: len(SERVE)]) != SERVE or _inherited() != _AT_IMPORT or not _can_fork():
+    if list(command[: len(SERVE)]) != SERVE or not _can_fork():
         return subprocess.Popen(
             command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=checkout,
             env=_environment(checkout),
         )  # fmt: skip
-    requests = _template(checkout, next(_starts) % TEMPLATES)
+    requests = _template(checkout, _inherited(), next(_starts) % TEMPLATES)
     news, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with theirs:
         words = json.dumps(list(command[len(SERVE) - 1 :])).encode()
@@ -97,19 +97,17 @@ def _environment(checkout: Path) -> Mapping[str, str]:
     return {**os.environ, "PYTHONPATH": str(checkout)}
 
 
-def _inherited() -> object:
+def _inherited() -> str:
     """Return what a new process would inherit from this one, and a test may have changed."""
     status = Path("/proc/thread-self/status").read_text().splitlines()
     names = ("Umask", "Uid", "Gid", "SigIgn", "SigBlk", "Cpus_allowed:")
-    return (
-        {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")},
+    state = (
+        sorted(each for each in os.environ.items() if not each[0].startswith("PYTEST_")),
         [line for line in status if line.startswith(names)],
         [resource.getrlimit(limit) for limit in _LIMITS],
         os.readlink("/proc/thread-self/ns/net"),
     )
-
-
-_AT_IMPORT = _inherited()
+    return repr(state)
 
 
 @cache
@@ -123,8 +121,11 @@ def _can_fork() -> bool:
 
 
 @cache
-def _template(checkout: Path, number: int) -> socket.socket:
-    """Start a template, which ends with this process; return the socket for its requests."""
+def _template(checkout: Path, inherited: str, number: int) -> socket.socket:
+    """Start a template, which ends with this process; return the socket for its requests.
+
+    `inherited` and `number` only tell templates apart.
+    """
     requests, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with theirs:
         process = subprocess.Popen(
