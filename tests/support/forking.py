@@ -6,7 +6,8 @@ child for each start. The child runs `server.main` with its own arguments, log a
 a member imports later, it still imports itself.
 
 A start with another environment, umask or limit gets another template, so a member inherits the
-same as from a new interpreter. The scripts of `tests/operators` and the harness always start new interpreters.
+same as from a new interpreter. The scripts of `tests/operators` and the harness always start new
+interpreters.
 """
 
 import atexit
