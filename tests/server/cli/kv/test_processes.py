@@ -38,7 +38,9 @@ def test_a_watch_prints_each_event_once_through_restarts_and_ends_on_ctrl_c(tmp_
     with running(trine(tmp_path / "m")) as member:
         at = f"--endpoints={member.endpoint}"
         call("put", at, b"\xff", "0")
-        with started(*TRINE, "watch", at, b"\xff", "--rev=1") as watch:
+        # In a background job of a shell, SIGINT is ignored, and child processes inherit that.
+        heard = ("env", "--default-signal=INT")
+        with started(*heard, *TRINE, "watch", at, b"\xff", "--rev=1") as watch:
             out = watch.stdout.fileno()
             assert read_until(out, b"0\n") == b"PUT\n\xff\n0\n"
             for end in (member.kill, member.stop):
