@@ -6,6 +6,7 @@ there. A build may convert the files to newer formats.
 
 import fcntl
 import json
+import os
 import tempfile
 from collections.abc import Generator
 from pathlib import Path
@@ -34,9 +35,13 @@ HASHES = {3929374080: 3971385215, 3816185805: 1769253653}
 @pytest.fixture(autouse=True)
 def _alone() -> Generator[None]:
     """Let one test run at a time on this machine, since the data contains peer addresses."""
-    with (Path(tempfile.gettempdir()) / "trine-released.lock").open("w") as lock:
+    # The directory itself: a file in it would belong to the user who first ran the tests.
+    lock = os.open(tempfile.gettempdir(), os.O_RDONLY)
+    try:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
+    finally:
+        os.close(lock)
 
 
 def expected(data: Path, name: str) -> Observed:

@@ -86,7 +86,7 @@ def start(command: Sequence[str], checkout: Path, log: IO[bytes]) -> Process:
             command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=checkout,
             env=_environment(checkout),
         )  # fmt: skip
-    requests = _template(checkout, _inherited(), next(_starts) % TEMPLATES)
+    requests = _templates(checkout, _inherited())[next(_starts) % TEMPLATES]
     news, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with theirs:
         words = json.dumps(list(command[len(SERVE) - 1 :])).encode()
@@ -122,11 +122,19 @@ def _can_fork() -> bool:
 
 
 @cache
-def _template(checkout: Path, inherited: str, number: int) -> socket.socket:
-    """Start a template, which ends with this process; return the socket for its requests.
+def _templates(checkout: Path, inherited: str) -> list[socket.socket]:
+    """Start the templates for processes that inherit this, and wait until all can fork.
 
-    `inherited` and `number` only tell templates apart.
+    Else the members of a cluster would start a second apart, and the last would be no founder.
     """
+    started = [_template(checkout) for _ in range(TEMPLATES)]
+    for requests in started:
+        assert requests.recv(16), "a template process has ended: see its standard error"
+    return started
+
+
+def _template(checkout: Path) -> socket.socket:
+    """Start a template, which ends with this process; return the socket for its requests."""
     requests, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with theirs:
         process = subprocess.Popen(
@@ -142,6 +150,7 @@ def _template(checkout: Path, inherited: str, number: int) -> socket.socket:
 def _fork_on_request(requests: socket.socket) -> list[str]:
     """Return in each child, with its arguments. The template ends here, and kills those left."""
     children: dict[int, tuple[int, socket.socket]] = {}
+    requests.send(b"ready")
     while True:
         ready = select.select([requests, *children], [], [])[0]
         for pidfd in children.keys() & set(ready):
