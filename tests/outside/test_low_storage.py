@@ -34,6 +34,7 @@ def test_a_member_whose_storage_is_low_does_what_it_was_told(
             assert leader.wait_ended() == 0
             assert len(leader.log_lines("stopped")) == 2
             return
+        cluster.wait_equal()
         # The member gets the leadership back, and keeps it or hands it over again.
         target = f"{cluster.status(leader)['id']:x}"
         cluster.ctl(first, "move-leader", target)

@@ -69,7 +69,7 @@ def _patched() -> list[object]:
             value = held[name]
             if isinstance(value, type) and value.__module__ == module_name:
                 found += [vars(value)[each] for each in sorted(vars(value))]
-            elif callable(value) or name == "zlib" or isinstance(value, Failure):
+            elif callable(value) or name == "zlib" or isinstance(value, Failure | int):
                 found.append(value)
     return [id(each) for each in found]
 

@@ -143,13 +143,21 @@ class Cluster:
         raise AssertionError(f"they differ: {told}")
 
     def hashes(self) -> set[str]:
-        """The different answers of HashKV at the newest revision of all that run."""
-        self.wait_equal()
-        return {
-            str(json.loads(self.ctl(one, "endpoint", "hashkv", "-w", "json"))[0]["HashKV"]["hash"])
-            for one in self.members
-            if one.is_running()
-        }
+        """The different answers of HashKV of all that run, once they have one newest revision.
+
+        A client that still writes, as kube-apiserver does, can come between two answers.
+        """
+        until = time.monotonic() + PATIENCE_S
+        while True:
+            self.wait_equal()
+            told = [
+                json.loads(self.ctl(one, "endpoint", "hashkv", "-w", "json"))[0]["HashKV"]
+                for one in self.members
+                if one.is_running()
+            ]
+            if len({each["header"]["revision"] for each in told}) == 1:
+                return {str(each["hash"]) for each in told}
+            assert time.monotonic() < until, f"their revisions differ: {told}"
 
 
 @contextmanager
