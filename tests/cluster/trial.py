@@ -234,6 +234,9 @@ def under_load(
     trial = Trial(Cluster.of(directory, NO_ETCDCTL, size), seed)
     for member, checkout in zip(trial.cluster.members, checkouts, strict=False):
         member.checkout = checkout
+    for member in trial.cluster.members:
+        # Forked members would found the cluster before those of another build have started.
+        member.may_fork = not checkouts
     try:
         for member in trial.cluster.members:
             member.start(wait=False)

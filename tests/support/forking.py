@@ -79,9 +79,9 @@ class Forked:
 Process = subprocess.Popen[bytes] | Forked
 
 
-def start(command: Sequence[str], checkout: Path, log: IO[bytes]) -> Process:
+def start(command: Sequence[str], checkout: Path, log: IO[bytes], *, may_fork: bool) -> Process:
     """Start a program in a checkout, without input and with all output in the log."""
-    if list(command[: len(SERVE)]) != SERVE or not _can_fork():
+    if not may_fork or list(command[: len(SERVE)]) != SERVE or not _can_fork():
         return subprocess.Popen(
             command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=checkout,
             env=_environment(checkout),

@@ -40,6 +40,8 @@ class Member:
         self.log = log or directory.with_suffix(".log")
         self.checkout = CHECKOUT
         """Whose build its next start runs: this one's, or that of another checkout."""
+        self.may_fork = True
+        """Whether a start of this build may skip the imports: `tests/support/forking.py`."""
         self._command = list(command)
         self._checked_bytes = 0
         self._process: forking.Process | None = None
@@ -64,7 +66,9 @@ class Member:
         assert self._process is None, f"{self.name} runs already"
         self.log.parent.mkdir(parents=True, exist_ok=True)
         with self.log.open("ab") as log:
-            self._process = forking.start([*self._command, *flags], self.checkout, log)
+            may_fork = self.may_fork and self.checkout == CHECKOUT
+            command = [*self._command, *flags]
+            self._process = forking.start(command, self.checkout, log, may_fork=may_fork)
         if wait:
             self.wait_ready()
 
