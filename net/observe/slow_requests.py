@@ -12,7 +12,7 @@ Requests are passed as path and bytes, and are parsed only if a line is written.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 import attrs
@@ -134,22 +134,33 @@ def summary(path: str, request: bytes) -> str:
         message.ParseFromString(request)
     except DecodeError:
         return ""
-    text = described(message)
-    return text if len(text) <= SUMMARY_CHARS_MAX else f"{text[:SUMMARY_CHARS_MAX]}..."
+    text = ""
+    for piece in _pieces(message):  # Describing all of a large request would take seconds.
+        text += piece
+        if len(text) > SUMMARY_CHARS_MAX:
+            return f"{text[:SUMMARY_CHARS_MAX]}..."
+    return text
 
 
 def described(message: Message) -> str:
     """Return the fields of a message that are set, in the order of their numbers."""
-    parts: list[str] = []
+    return "".join(_pieces(message))
+
+
+def _pieces(message: Message) -> Iterator[str]:
+    space = ""
     for field, value in message.ListFields():
-        values = value if field.is_repeated else (value,)
-        parts += [_field(field, one) for one in values]
-    return " ".join(parts)
+        for one in value if field.is_repeated else (value,):
+            if isinstance(one, Message):
+                yield f"{space}{field.name}:<"
+                yield from _pieces(one)
+                yield ">"
+            else:
+                yield space + _field(field, one)
+            space = " "
 
 
 def _field(field: FieldDescriptor, value: object) -> str:
-    if isinstance(value, Message):
-        return f"{field.name}:<{described(value)}>"
     if field.name in _VALUES and isinstance(value, bytes | str):
         return f"{field.name}_size:{len(value)}"
     if isinstance(value, bytes):

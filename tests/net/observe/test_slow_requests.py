@@ -1,5 +1,6 @@
 """Slow requests are logged in etcd's words, and at a limited rate."""
 
+import cProfile
 import json
 
 import pytest
@@ -92,6 +93,16 @@ def test_a_transaction_is_summed_up_without_its_values() -> None:
         'success:<request_put:<key:"a" value_size:6>> '
         'failure:<request_range:<key:"\\"" keys_only:true>>'
     )
+
+
+def test_only_the_beginning_of_a_large_request_is_described() -> None:
+    reads = [rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=b"k"))] * 2_000
+    data = rpc_pb2.TxnRequest(success=[{"request_txn": {"success": reads}}]).SerializeToString()
+    with cProfile.Profile() as profile:
+        text = summary("/etcdserverpb.KV/Txn", data)
+    whole = "success:<request_txn:<" + 'success:<request_range:<key:"k">> ' * 2_000
+    assert text == whole[:SUMMARY_CHARS_MAX] + "..."
+    assert sum(each.callcount for each in profile.getstats()) < 2 * len(reads)
 
 
 def test_a_long_request_is_cut() -> None:
