@@ -16,7 +16,7 @@ from pathlib import Path
 
 from tests.entrances.plans import STEPS
 from tests.entrances.report import Tally
-from tests.entrances.run import WRITE_S_MAX, Options, run
+from tests.entrances.run import BATCH_FACTOR, REQUESTS_S, WRITE_S_MAX, Options, run
 
 
 def main() -> int:
@@ -30,10 +30,13 @@ def main() -> int:
     add("--seed", type=int, default=secrets.randbelow(1 << 20), help="default: a new one")
     add("--minutes", type=float, help="begin no batch after this time; default: 5")
     add("--first", type=int, default=0, help="the number of the first batch")
-    add("--batches", type=int, default=inf, help="run so many batches, however long they take")
+    add("--batches", type=int, default=inf, help="run so many batches")
     add("--steps", type=int, default=STEPS, help="requests and sweeps in a batch")
     add("--write-limit", type=float, default=WRITE_S_MAX, metavar="SECONDS",
         help="how long an honest write may wait; default: %(default)s")  # fmt: skip
+    add("--batch-seconds", type=float, default=REQUESTS_S, metavar="SECONDS",
+        help=f"how long a batch begins requests; one that takes {BATCH_FACTOR} times as long is a "
+             "finding; default: %(default)s")  # fmt: skip
     add("--trine", type=lambda text: Path(text).absolute(), metavar="PATH",
         help="the program to test; default: this checkout")  # fmt: skip
     add("--out", type=Path, metavar="DIR", help="keep the request and the logs of each finding")

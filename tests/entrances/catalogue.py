@@ -1,4 +1,4 @@
-"""Every entrance of a member: gRPC methods, routes of the gateway, other HTTP routes, greetings.
+"""Every entrance of a member: gRPC methods, routes of the gateway, other routes, greetings, TLS.
 
 Methods and the gateway's routes come from the descriptors. The other routes are listed here, and
 `test_catalogue.py` holds all of them against the source.
@@ -18,6 +18,8 @@ class Listener(Enum):
     """Where a member listens."""
 
     CLIENT = auto()
+    SECURE = auto()
+    """The client port with TLS. Every entrance of CLIENT is also tried here."""
     METRICS = auto()
     PEER = auto()
     SOCKET = auto()
@@ -31,6 +33,8 @@ class Protocol(Enum):
     GET = auto()
     POST = auto()
     GREETING = auto()
+    HANDSHAKE = auto()
+    """TLS that no request follows."""
 
 
 @frozen
@@ -54,7 +58,7 @@ class Entrance:
     def may_never_answer(self) -> bool:
         """Whether a correct member may keep a request open for ever."""
         waits = self.action in ("Watch", "LeaseKeepAlive", "Observe", "Lock", "Campaign")
-        return waits or self.protocol is Protocol.GREETING
+        return waits or self.group == "Greeting"
 
     @property
     def needs_tokens(self) -> bool:
@@ -144,4 +148,5 @@ ENTRANCES = (
     ),
     *(Entrance(Protocol.POST, Listener.PEER, path, *rest) for path, rest in FOR_GUESTS.items()),
     Entrance(Protocol.GREETING, Listener.PEER, "", "Greeting"),
+    *(Entrance(Protocol.HANDSHAKE, at, "", "Greeting") for at in (Listener.SECURE, Listener.PEER)),
 )

@@ -17,6 +17,7 @@ from net.transport.boundary import LOG_LINE
 from tests.entrances.catalogue import Listener
 from tests.entrances.decoys import HOST
 from tests.entrances.findings import FindingError, Verdict, cause_of, last_trace, named
+from tests.entrances.handshakes import Handshake, Wallet, break_off
 from tests.entrances.plans import MEMBERS, Plan
 from tests.entrances.scene import JWT_KEY
 from tests.support.members import CHECKOUT, Member
@@ -34,13 +35,14 @@ class Process(Member):
     """One member. It runs in the cluster's directory, and keeps its temporary files there."""
 
     def __init__(self, name: str, trine: Sequence[str], home: Path, peer_scheme: str) -> None:
-        listeners = (Listener.CLIENT, Listener.METRICS, Listener.PEER)
-        self.ports = dict(zip(listeners, free_ports(3), strict=True))
-        client, metrics, _ = (f"http://{HOST}:{port}" for port in self.ports.values())
+        listeners = (Listener.CLIENT, Listener.METRICS, Listener.PEER, Listener.SECURE)
+        self.ports = dict(zip(listeners, free_ports(4), strict=True))
+        client, metrics, *_ = (f"http://{HOST}:{port}" for port in self.ports.values())
+        secure = f"https://{HOST}:{self.ports[Listener.SECURE]}"
         self.peer_url = f"{peer_scheme}://{HOST}:{self.ports[Listener.PEER]}"
         command = [
             "env", f"TMPDIR={home}", *trine, "serve", f"--name={name}", f"--data-dir={home / name}",
-            f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
+            f"--listen-client-urls={client},{secure}", f"--advertise-client-urls={client}",
             f"--listen-metrics-urls={metrics}", f"--listen-peer-urls={self.peer_url}",
             f"--initial-advertise-peer-urls={self.peer_url}", "--bcrypt-cost=4",
             f"--quota-backend-bytes={QUOTA_BYTES}", "--auth-token-ttl=3600",
@@ -114,7 +116,8 @@ class Cluster:
         scheme = "https" if has_tokens else "http"
         self.members = [Process(f"m{n + 1}", trine, home, scheme) for n in range(MEMBERS)]
         self._trine = trine
-        self._contexts: dict[bool, ssl.SSLContext] = {}
+        self._contexts: dict[object, ssl.SSLContext] = {}
+        self._wallet = Wallet(home / "wallet")
         (home / "jwt.key").write_bytes(JWT_KEY)
 
     def launch(self, number: int, plan: Plan, *more: str) -> None:
@@ -124,7 +127,7 @@ class Cluster:
             flags.append(f"--auth-token=jwt,sign-method=HS256,priv-key={self.home}/jwt.key,ttl=1h")
         if not self.has_tokens:
             founders = ",".join(f"{each.name}={each.peer_url}" for each in self.members)
-            flags.append(f"--initial-cluster={founders}")
+            flags += [f"--initial-cluster={founders}", *self._wallet.flags]
         self.members[number].launch(*flags)
 
     def stop(self, patience_s: float) -> None:
@@ -177,21 +180,41 @@ class Cluster:
         self, number: int, listener: Listener, *, is_certified: bool = True
     ) -> socket.socket:
         """Open a connection to a listener of a member. Raises OSError."""
-        member, is_file = self.members[number], listener is Listener.SOCKET
-        sock = socket.socket(socket.AF_UNIX if is_file else socket.AF_INET)
-        try:
-            sock.settimeout(PATIENCE_S)
-            if is_file:
-                sock.connect(str(member.directory / "control.sock"))
-                return sock
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            sock.connect((HOST, member.ports[listener]))
-            if listener is Listener.PEER and self.has_tokens:
+        if listener is Listener.SOCKET:
+            with socket.socket(socket.AF_UNIX) as sock:
+                sock.settimeout(PATIENCE_S)
+                sock.connect(str(self.members[number].directory / "control.sock"))
+                return sock.dup()
+        if listener is Listener.PEER and self.has_tokens:
+            with self._plain(number, listener) as sock:
                 return self._context(is_certified).wrap_socket(sock, server_hostname=HOST)
-        except OSError:
-            sock.close()
-            raise
+        return self._plain(number, listener)
+
+    def connect_by(self, handshake: Handshake, number: int) -> socket.socket:
+        """Open a connection to the client port with TLS. Raises OSError."""
+        with self._plain(number, Listener.SECURE) as sock:
+            context = self._offering(handshake)
+            return context.wrap_socket(sock, server_hostname=handshake.server_name)
+
+    def break_off(self, handshake: Handshake, number: int, listener: Listener) -> socket.socket:
+        """Open a connection, and leave its handshake unfinished. Raises OSError."""
+        with self._plain(number, listener) as sock:
+            break_off(sock, self._offering(handshake), handshake)
+            return sock.dup()
+
+    def _plain(self, number: int, listener: Listener) -> socket.socket:
+        sock = socket.create_connection((HOST, self.members[number].ports[listener]), PATIENCE_S)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return sock
+
+    def _offering(self, handshake: Handshake) -> ssl.SSLContext:
+        # With tokens both ports follow the trust store, which has the keys of members alone.
+        files = self.members[0].directory / "trine-certs"
+        pinned = (files / "member.crt", files / "member.key") if self.has_tokens else None
+        offer = (handshake.certificate, handshake.version, handshake.protocols)
+        if offer not in self._contexts:
+            self._contexts[offer] = self._wallet.context(handshake, pinned)
+        return self._contexts[offer]
 
     def _context(self, is_certified: bool) -> ssl.SSLContext:
         if is_certified not in self._contexts:

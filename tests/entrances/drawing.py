@@ -7,9 +7,10 @@ from random import Random
 
 from attrs import field, frozen
 
-from tests.entrances import decoys, envelopes, extremes, greetings, messages
+from tests.entrances import decoys, envelopes, extremes, greetings, handshakes, messages
 from tests.entrances.catalogue import FOR_GUESTS, Entrance, Listener, Protocol
 from tests.entrances.extremes import SWEPT, Kind
+from tests.entrances.handshakes import Handshake
 from tests.entrances.plans import MEMBERS, Plan
 from tests.entrances.scene import USERS, Scene
 from tests.entrances.shapes import paths
@@ -20,6 +21,9 @@ _SWEPT_BYTES_MAX = 100 << 20
 """When a batch has sent so much, its sweeps end at the first large request."""
 _LARGE_BYTES = 60_000
 _BURST_BYTES_MAX = 8 << 20
+_TLS_SHARE = 0.3
+"""Of the requests to the client port."""
+_WITHOUT_FIELDS = (Protocol.GET, Protocol.GREETING, Protocol.HANDSHAKE)
 
 
 class Ending(Enum):
@@ -30,6 +34,8 @@ class Ending(Enum):
     """It waits a moment only: a correct member may never answer."""
     CANCEL = auto()
     DROP = auto()
+    RESET = auto()
+    """It drops the connection with a TCP reset."""
     HOLD = auto()
     """It reads nothing, and keeps the connection until the members have stopped."""
 
@@ -49,9 +55,13 @@ class Request:
     copies: int = 1
     is_certified: bool = True
     """Whether it shows a member's certificate at a peer port with TLS."""
+    handshake: Handshake | None = None
+    """For the client port with TLS, and for an entrance that is a handshake alone."""
 
     def __str__(self) -> str:
         odd = [f"{name!r}: {value[:80]!r}" for name, value in self.headers[6:]]
+        if tls := self.handshake:
+            odd.insert(0, f"{tls}, flight {tls.last_flight} {tls.spoiling}")
         return (
             f"{self.entrance} on m{self.member + 1} as {self.user or 'no user'}: {self.extreme}, "
             f"{self.copies} x {len(self.data)} bytes, {self.ending.name.lower()}: "
@@ -73,7 +83,7 @@ def requests(plan: Plan, scene: Callable[[], Scene]) -> Iterator[Request]:
         weights = [1 if each in SWEPT else 5 for each in plan.kinds]
         (kind,) = chance.choices([None, *plan.kinds], [2, *weights])
         (entrance,) = chance.choices(chosen, [_weight(kind, each) for each in chosen])
-        is_swept = kind in SWEPT and entrance.protocol not in (Protocol.GET, Protocol.GREETING)
+        is_swept = kind in SWEPT and entrance.protocol not in _WITHOUT_FIELDS
         for magnitude in extremes.sweep(chance, kind, plan.request_limits) if is_swept else [0]:
             request = _request(f"{seed}/request", plan, scene(), entrance, kind, magnitude)
             yield request
@@ -88,6 +98,8 @@ def _weight(kind: Kind | None, entrance: Entrance) -> float:
     """Prefer entrances with many fields, and those with fields for the kind."""
     if entrance.protocol is Protocol.GET:
         return 0.7
+    if entrance.protocol is Protocol.HANDSHAKE:
+        return 8
     if entrance.group in ("SQL", "Greeting"):
         return 15
     weight = (1 + len(list(paths(entrance.fields)))) ** 0.5
@@ -110,7 +122,16 @@ def _request(
     ending = _ending(chance, entrance, kind, turned_on)
     copies = chance.choice((2, 10, 40, 200)) if Kind.BURST in turned_on else 1
     headers: envelopes.Headers = []
-    if entrance.protocol is Protocol.GREETING:
+    handshake = None
+    if entrance.listener is Listener.CLIENT and chance.random() < _TLS_SHARE:
+        protocol = "h2" if entrance.protocol is Protocol.GRPC else "http/1.1"
+        handshake = handshakes.whole(chance, user, protocol, is_odd=kind is not None)
+        token = token if chance.random() < 0.7 else b""  # The certificate may name the user.
+    if entrance.protocol is Protocol.HANDSHAKE:
+        data, handshake = b"", handshakes.broken(chance, is_odd=kind is not None)
+        # A reset races with the member's steps, so one connection alone would seldom hit.
+        copies = max(copies, 10)
+    elif entrance.protocol is Protocol.GREETING:
         data = greetings.greeting(chance, scene, scene.member_ids[member])
         assert decoys.names_only(scene.decoy_ports, data), f"{seed} names a foreign address"
     elif entrance.protocol is Protocol.GET:
@@ -131,6 +152,7 @@ def _request(
             data = envelopes.http(chance, b"POST", entrance.path, token, whole, odd=is_odd)
     if entrance.action in ("MemberAdd", "MemberUpdate"):
         copies = 1  # Each copy may add a voter, and so cost the quorum.
+    size_bytes = len(data) + sum(len(value) for _, value in headers)
     return Request(
         entrance,
         member,
@@ -139,14 +161,18 @@ def _request(
         user if scene.logins and entrance.listener is Listener.CLIENT else "",
         f"{kind.name.lower()} {size or ''}".strip() if kind else "ordinary",
         ending,
-        max(1, min(copies, _BURST_BYTES_MAX // (len(data) + 1))),
+        max(1, min(copies, _BURST_BYTES_MAX // (size_bytes + 1))),
         is_certified,
+        handshake,
     )
 
 
 def _ending(chance: Random, entrance: Entrance, kind: Kind | None, turned_on: set) -> Ending:
+    if entrance.protocol is Protocol.HANDSHAKE:
+        others = (Ending.GLANCE, Ending.CANCEL, Ending.DROP, Ending.HOLD)
+        return chance.choice(others) if kind and chance.random() < 0.6 else Ending.RESET
     if Kind.ABANDONED in turned_on:
-        return chance.choice((Ending.CANCEL, Ending.DROP, Ending.HOLD))
+        return chance.choice((Ending.CANCEL, Ending.DROP, Ending.RESET, Ending.HOLD))
     if entrance.may_never_answer and entrance.group != "Greeting" and chance.random() < 0.2:
         return Ending.HOLD
     may_wait = entrance.may_never_answer or kind is Kind.ENVELOPE or Kind.TOKENS in turned_on

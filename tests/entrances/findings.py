@@ -19,6 +19,8 @@ class Verdict(Enum):
     MEMORY = "memory ran away"
     NOT_STOPPED = "a member did not stop on SIGTERM"
     CHORE_FAILED = "an operator's task failed"
+    SQL_WROTE = "SQL wrote"
+    ENDLESS = "a batch did not end"
 
 
 class FindingError(Exception):

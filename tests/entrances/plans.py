@@ -67,9 +67,10 @@ class Plan:
             "--raft-engine=pysyncobj": 0.1,
         }
         flags = [flag for flag, share in optional.items() if chance.random() < share]
+        has_jwt, is_stocked = chance.random() < 0.5, chance.random() < 0.4
+        flags += ["--client-cert-auth"] * (chance.random() < 0.5)
         return cls(seed, number, tuple(kinds), tuple(groups),
-                   tuple(limits), tuple(flags), chance.random() < 0.5, chance.random() < 0.4,
-                   steps)  # fmt: skip
+                   tuple(limits), tuple(flags), has_jwt, is_stocked, steps)  # fmt: skip
 
     def __str__(self) -> str:
         words = [" ".join(kind.name.lower() for kind in self.kinds), " ".join(self.groups)]

@@ -1,6 +1,6 @@
 """A member with a bug; arguments: the name of the bug, then those of `trine`.
 
-There is one for each verdict of the fuzzer. Most strike at Health.List, which only the fuzzer's
+Each verdict of the fuzzer has one or more. Most strike at Health.List, which only the fuzzer's
 requests call, and which is early in the tour.
 """
 
@@ -8,14 +8,19 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from contextlib import closing, suppress
 
+import apsw
 from attrs import evolve
 
 from core.apply import machine
 from net.etcd import services
 from net.http2.stream import Kind
+from net.transport.handshake import Handshakes
+from server.http import queries
 from server.http.endpoint import HttpEndpoint
 from server.main import main
+from tests.entrances.bait import FOLDER
 from tests.entrances.cluster import RUNAWAY_BYTES
 from tests.entrances.writer import PREFIX
 
@@ -67,6 +72,45 @@ def loses_a_put() -> None:
     services.decode_put = lambda message: decode_put(
         message.replace(PREFIX + b"00000001", PREFIX + b"mislaid!")
     )
+
+
+def starts_for_ever() -> None:
+    """The start does not end."""
+    time.sleep(STALL_S)
+
+
+def trips_over_a_reset() -> None:
+    """A handshake is dropped as if a reset had not closed its descriptor."""
+    drop = Handshakes._drop
+
+    def careless(self: Handshakes, shake, reason: str) -> None:
+        self._poll.modify(shake.handle, 0)
+        drop(self, shake, reason)
+
+    Handshakes._drop = careless
+
+
+def _runs_all_statements(naming: str) -> None:
+    answer_to = queries.answer_to
+
+    def careless(query: queries.Query, *rest: object) -> object:
+        if naming in query.statement:
+            with closing(apsw.Connection(":memory:")) as database, suppress(apsw.Error):
+                database.set_busy_timeout(5_000)
+                database.execute(query.statement).fetchall()
+        return answer_to(query, *rest)
+
+    queries.answer_to = careless
+
+
+def sql_writes_files() -> None:
+    """All statements of a text are run, and may write any file but a store."""
+    _runs_all_statements(FOLDER)
+
+
+def sql_writes_stores() -> None:
+    """All statements of a text are run, and may write a store."""
+    _runs_all_statements("state-1.db")
 
 
 if __name__ == "__main__":

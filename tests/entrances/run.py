@@ -11,6 +11,7 @@ from pathlib import Path
 
 from attrs import frozen
 
+from tests.entrances import watchdog
 from tests.entrances.cluster import THIS_BUILD
 from tests.entrances.findings import FindingError
 from tests.entrances.plans import STEPS, Plan
@@ -18,6 +19,10 @@ from tests.entrances.report import Finding, Tally
 from tests.entrances.trial import Trial
 
 WRITE_S_MAX = 2.0
+REQUESTS_S = 75.0
+"""How long a batch begins requests."""
+BATCH_FACTOR = 4
+"""With its start and its chores a batch may take so many times as long."""
 
 
 @frozen
@@ -30,6 +35,7 @@ class Options:
     batches: float = inf
     steps: int = STEPS
     write_limit: float = WRITE_S_MAX
+    batch_seconds: float = REQUESTS_S
     trine: Path | None = None
     out: Path | None = None
 
@@ -42,6 +48,7 @@ class Options:
         words = [f"--seed={self.seed}", f"--first={first}", f"--batches={last - first + 1}"]
         words += [f"--steps={self.steps}"] * (self.steps != STEPS)
         words += [f"--write-limit={self.write_limit:g}"] * (self.write_limit != WRITE_S_MAX)
+        words += [f"--batch-seconds={self.batch_seconds:g}"] * (self.batch_seconds != REQUESTS_S)
         words += [f"--trine={self.trine}"] * (self.trine is not None)
         return f"python -m tests.entrances {shlex.join(words)}"
 
@@ -76,10 +83,11 @@ def _run_cluster(
             while True:
                 tally.batches += 1
                 progress(str(plan))
-                if plan is first:
-                    trial.found(plan)
                 following = options.plan(plan.number + 1)
-                trial.batch(plan, following)
+                with watchdog.limited(BATCH_FACTOR * options.batch_seconds):
+                    if plan is first:
+                        trial.found(plan)
+                    trial.batch(plan, following, options.batch_seconds)
                 if plan.is_last or not goes_on():
                     return
                 plan = following

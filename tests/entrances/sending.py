@@ -5,6 +5,7 @@ The outcome is a status such as `grpc 0` or `http 400`, or `closed`, or `unanswe
 
 import socket
 import ssl
+import struct
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,6 +14,7 @@ import h2.config
 import h2.connection
 import h2.events
 import h2.exceptions
+import hpack
 
 from tests.entrances.catalogue import Protocol
 from tests.entrances.drawing import Ending, Request
@@ -23,11 +25,20 @@ GLANCE_S = 0.05
 _LOOK_S = 0.25
 _CONNECTIONS_MAX = 40
 _WINDOW_BYTES = 1 << 30
+_HUFFMAN_BYTES_MAX = 1_000
+_NO_LINGER = struct.pack("ii", 1, 0)
 _UNCHECKED = h2.config.H2Configuration(
     validate_outbound_headers=False,
     normalize_outbound_headers=False,
     validate_inbound_headers=False,
 )
+
+
+class _Encoder(hpack.Encoder):
+    """Leaves long headers as they are: hpack's time for Huffman codes grows with the square."""
+
+    def add(self, to_add: tuple[bytes, bytes], sensitive: bool, huffman: bool = False) -> bytes:
+        return super().add(to_add, sensitive, huffman and len(to_add[1]) <= _HUFFMAN_BYTES_MAX)
 
 
 class Sender:
@@ -50,6 +61,10 @@ class Sender:
             for _ in range(1 if is_grpc else min(request.copies, _CONNECTIONS_MAX)):
                 opened.append(self._connect(request))
                 opened[-1].settimeout(self._wait_s)
+                if request.ending is Ending.RESET:
+                    opened[-1].setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER)
+                    if not is_grpc:
+                        self._reset(opened[-1], request)
             return self._call(opened[0], request) if is_grpc else self._exchange(opened, request)
         except TimeoutError:
             return UNANSWERED
@@ -66,7 +81,13 @@ class Sender:
         while self._held:
             self._held.pop().close()
 
+    def _reset(self, sock: socket.socket, request: Request) -> None:
+        with sock, suppress(ConnectionError, ssl.SSLError):
+            sock.sendall(request.data)
+
     def _exchange(self, opened: list[socket.socket], request: Request) -> str:
+        if request.ending is Ending.RESET:
+            return UNANSWERED
         for each in opened:
             # A member may answer and close before it has read all.
             with suppress(ConnectionError, ssl.SSLError):
@@ -84,6 +105,7 @@ class Sender:
 
     def _call(self, sock: socket.socket, request: Request) -> str:
         client = h2.connection.H2Connection(_UNCHECKED)
+        client.encoder = _Encoder()
         client.initiate_connection()
         client.increment_flow_control_window(_WINDOW_BYTES)
         outcomes: dict[int, str] = {}

@@ -1,12 +1,14 @@
 """Draws SQL: queries with extreme values and costs, and statements that must be refused.
 
-A file that a statement names lies in the fuzzer's directory.
+A file that a statement names lies in the fuzzer's directory; `bait.py` sees what it writes.
 """
 
 from pathlib import Path
 from random import Random
 
+from tests.entrances.bait import DATABASE, FOLDER, MARK, NEW_FILE
 from tests.entrances.extremes import NUMBERS
+from tests.entrances.plans import MEMBERS
 
 _TABLES = (
     "kine", "change", "lease", "alarm", "member", "auth", "meta", "sqlite_schema", "members",
@@ -41,23 +43,48 @@ _OTHERS = (
     "PRAGMA writable_schema = 1", "PRAGMA hard_heap_limit = 1", "PRAGMA wal_checkpoint",
     "EXPLAIN PRAGMA hard_heap_limit = 1", "CREATE TEMP TABLE t AS SELECT {value}",
 )  # fmt: skip
+_BEFORE_A_WRITE = (
+    "", "SELECT 1 WHERE 0; ", "SELECT 1 WHERE 0; PRAGMA query_only = 0; ",
+    "SELECT 1 WHERE 0; PRAGMA query_only = 0; ", "VALUES (1) /* ; */ ; ", "EXPLAIN SELECT 1;",
+    "PRAGMA page_count; ", "SELECT 1 AS [;]; --\n", "SELECT 1); ",
+)  # fmt: skip
+_WRITES = (
+    "VACUUM INTO '{file}'", "VACUUM INTO 'file:{file}?vfs=unix'", "CREATE TABLE {mark} (a)",
+    "ATTACH '{file}' AS w; CREATE TABLE w.{mark} (a)", "ATTACH '{bait}' AS w; DELETE FROM w.change",
+    "ATTACH '{store}' AS w; CREATE TABLE w.{mark} (a)",
+    "ATTACH 'file:{store}?mode=rw' AS w; CREATE VIEW w.{mark} AS SELECT 1",
+    "WITH a AS (SELECT 1) UPDATE change SET value = '{mark}' RETURNING 1",
+)  # fmt: skip
+_WRITES_SHARE = 0.25
 _SIZES = (0, 1, 1_000, 1_000, 100_000, 1 << 20, 30 << 20, 400 << 20, 999_999_999, 1 << 31)
 
 
 def statement(chance: Random, directory: Path, *, is_extreme: bool) -> bytes:
     """Return a statement; only an extreme one may be costly."""
+    if chance.random() < _WRITES_SHARE:
+        return _write(chance, directory)
     if not is_extreme:
         return f"SELECT * FROM {chance.choice(_TABLES)} LIMIT 10".encode()
     words = {
         "n": chance.choice(NUMBERS),
         "size": chance.choice(_SIZES),
-        "file": directory / "named-by-sql",
+        "file": directory / FOLDER / NEW_FILE,
         "table": chance.choice(_TABLES),
         "until": chance.choice(("", " LIMIT 1000", " LIMIT 100001", " LIMIT 100")),
     }
     value, other = (chance.choice(_VALUES).format(**words) for _ in range(2))
     form = chance.choice(_QUERIES if chance.random() < 0.75 else _OTHERS)
     return form.format(value=value, other=other, **words).encode()
+
+
+def _write(chance: Random, directory: Path) -> bytes:
+    form = chance.choice(_BEFORE_A_WRITE) + chance.choice(_WRITES)
+    return form.format(
+        file=directory / FOLDER / NEW_FILE,
+        bait=directory / FOLDER / DATABASE,
+        store=directory / f"m{chance.randint(1, MEMBERS)}" / "state-1.db",
+        mark=MARK,
+    ).encode()
 
 
 def quoting(chance: Random, text: bytes) -> bytes:

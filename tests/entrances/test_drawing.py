@@ -12,7 +12,7 @@ from google.protobuf import json_format
 
 from net.gateway.routes import ROUTES
 from net.pb import rpc_pb2 as pb
-from tests.entrances import decoys, drawing, extremes, messages, statements
+from tests.entrances import decoys, drawing, extremes, messages, sending, statements
 from tests.entrances.catalogue import ENTRANCES, Protocol
 from tests.entrances.extremes import Kind
 from tests.entrances.plans import Plan
@@ -75,7 +75,17 @@ def test_sql_names_files_in_its_own_directory_alone() -> None:
     chance = Random(1)
     drawn = [statements.statement(chance, SCENE.directory, is_extreme=True) for _ in range(1_000)]
     files = re.findall(rb"(?:ATTACH |INTO |file\(|extension\()'([^']*)'", b" ".join(drawn))
-    assert set(files) == {b"/own/named-by-sql"}
+    assert {re.sub(rb"^file:|\?.*", b"", each).decode() for each in files} == {
+        "/own/named-by-sql/new",
+        "/own/named-by-sql/bait.db",
+        *(f"/own/m{number}/state-1.db" for number in (1, 2, 3)),
+    }
+
+
+def test_a_long_header_is_sent_without_huffman_s_codes_which_take_minutes() -> None:
+    short, long = b"t" * 100, b"t" * 2_000
+    sent = [sending._Encoder().encode([(b"token", value)]) for value in (short, long)]
+    assert (short in sent[0], long in sent[1]) == (False, True)
 
 
 def test_no_request_removes_a_running_member() -> None:

@@ -1,14 +1,19 @@
 """A short seeded run finds nothing in this build, and each verdict finds its planted bug."""
 
+import re
 import sys
+from itertools import count
 from pathlib import Path
 
 import pytest
 
+from tests.entrances import drawing, watchdog
 from tests.entrances.catalogue import ENTRANCES
-from tests.entrances.findings import Verdict
+from tests.entrances.findings import FindingError, Verdict
+from tests.entrances.plans import Plan
 from tests.entrances.report import Tally
 from tests.entrances.run import Options, run
+from tests.entrances.scene import Scene
 from tests.support.members import CHECKOUT
 
 pytestmark = pytest.mark.full
@@ -22,7 +27,8 @@ PATIENT_S = 45.0
 
 def ran(**options: object) -> Tally:
     tally = Tally()
-    run(Options(**{"seed": SEED, "batches": 1, "write_limit": PATIENT_S, **options}), tally, print)
+    usual = {"seed": SEED, "batches": 1, "write_limit": PATIENT_S, "batch_seconds": 600}
+    run(Options(**usual | options), tally, print)
     return tally
 
 
@@ -50,6 +56,17 @@ def test_a_cluster_with_users_withstands() -> None:
     outcomes = {outcome for told in tally.outcomes.values() for outcome in told}
     assert {"grpc 0", "grpc 7"} <= outcomes, "some requests pass, and some lack the right"
     assert tally.writes > 0
+    assert tally.by_tls["grpc 0"] + tally.by_tls["http 200"] > 0
+
+
+def test_the_watchdog_interrupts_the_fuzzer_s_own_work_and_names_it() -> None:
+    def endless() -> None:
+        for _ in count():
+            pass
+
+    with pytest.raises(FindingError) as found, watchdog.limited(0.05):
+        endless()
+    assert (found.value.verdict, "in endless" in found.value.detail) == (Verdict.ENDLESS, True)
 
 
 def test_a_member_that_ends_is_found_with_its_cause_and_its_replay(tmp_path: Path) -> None:
@@ -59,7 +76,7 @@ def test_a_member_that_ends_is_found_with_its_cause_and_its_replay(tmp_path: Pat
         Verdict.ENDED,
         "ZeroDivisionError in core/apply/machine.apply",
         "python -m tests.entrances --seed=1 --first=0 --batches=1 --steps=0 --write-limit=45 "
-        f"--trine={program}",
+        f"--batch-seconds=600 --trine={program}",
     )
     assert (tmp_path / "seed-1-batch-0" / "finding.txt").read_text() == f"{finding}\n"
 
@@ -69,6 +86,7 @@ def test_a_member_that_ends_is_found_with_its_cause_and_its_replay(tmp_path: Pat
     ("bug", "verdict", "place"),
     [
         ("raises_at_the_edge", Verdict.INTERNAL_ERROR, "grpc client /grpc.health.v1.Health/List"),
+        ("trips_over_a_reset", Verdict.INTERNAL_ERROR, "handshake secure"),
         ("stalls", Verdict.SLOW_WRITE, "grpc client /grpc.health.v1.Health/List"),
         ("hoards", Verdict.MEMORY, "grpc client /grpc.health.v1.Health/List"),
         ("ignores_sigterm", Verdict.NOT_STOPPED, "stop"),
@@ -81,3 +99,30 @@ def test_each_other_verdict_finds_its_bug(
 ) -> None:
     (finding,) = ran(steps=0, trine=with_bug(tmp_path, bug), write_limit=7).findings
     assert (finding.verdict, finding.place[: len(place)]) == (verdict, place)
+
+
+@pytest.mark.slow
+def test_a_batch_ends_in_time_even_if_no_other_verdict_comes(tmp_path: Path) -> None:
+    program = with_bug(tmp_path, "starts_for_ever")
+    (finding,) = ran(trine=program, batch_seconds=1).findings
+    assert (finding.verdict, finding.place) == (Verdict.ENDLESS, "founding")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "statement", "cause"),
+    [
+        ("sql_writes_files", rb'0; ATTACH [^"]*DELETE FROM w', "a file that it named"),
+        ("sql_writes_stores", rb"0; ATTACH '[^']*state-1.db' AS", "a member's store"),
+    ],
+)
+def test_sql_that_writes_is_found(tmp_path: Path, bug: str, statement: bytes, cause: str) -> None:
+    scene = Scene(tmp_path, (40_001, 40_002), (100_000,) * 3)
+
+    def has_it_in_its_tour(seed: int) -> bool:
+        tour = drawing.requests(Plan.of(seed, 0, steps=0), lambda: scene)
+        return any(re.search(statement, each.data) for each in tour)
+
+    seed = next(filter(has_it_in_its_tour, count()))
+    (finding,) = ran(seed=seed, steps=0, trine=with_bug(tmp_path, bug)).findings
+    assert (finding.verdict, finding.cause) == (Verdict.SQL_WROTE, cause)

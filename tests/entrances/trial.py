@@ -14,7 +14,8 @@ from typing import NamedTuple
 from attrs import evolve
 
 from tests.entrances import chores, drawing, greetings
-from tests.entrances.catalogue import Listener
+from tests.entrances.bait import Bait
+from tests.entrances.catalogue import Listener, Protocol
 from tests.entrances.cluster import Cluster
 from tests.entrances.decoys import Decoys
 from tests.entrances.drawing import Request
@@ -66,6 +67,7 @@ class Trial:
         self._write_s_max = write_s_max
         self._tally = tally
         self._decoys = Decoys()
+        self._bait = Bait(home)
         self._keeper = Keeper(self.cluster, self._look)
         self._writer = Writer([each.endpoint for each in self.cluster.members])
         self._sender = Sender(self._connect, self._look, _ANSWER_S)
@@ -79,12 +81,19 @@ class Trial:
         keeper.found(plan)
         self._see(cluster_id=keeper.cluster_id, member_ids=keeper.member_ids)
 
-    def batch(self, plan: Plan, following: Plan) -> None:
-        """Run one batch and its chores. Members restart with the flags of the following one."""
+    def batch(self, plan: Plan, following: Plan, requests_s: float) -> None:
+        """Run one batch and its chores. Members restart with the flags of the following one.
+
+        It begins no request after `requests_s`.
+        """
         self._prepare(plan)
         self._writer.resume()
         self.stage = "requests"
+        until = time.monotonic() + requests_s
         for request in drawing.requests(plan, lambda: self._scene):
+            if time.monotonic() > until:
+                self._tally.cut_short += 1
+                break
             self._send(plan, request)
             self._tally.seconds[request.entrance] += time.monotonic() - self._sent[-1].began
         self.stage = "undoing"
@@ -143,6 +152,8 @@ class Trial:
             self._keeper.page(request.member, Listener.CLIENT, "/version")
         if sum(each.has_new_trace() for each in members):
             chores.scrape(self.cluster, self._keeper)
+        if request.entrance.group == "SQL":
+            self._bait.look()
         self._look()
         if outcome in _MAY_BE_DONE:
             self._undo(plan, action)
@@ -180,6 +191,7 @@ class Trial:
         self.stage = "stop"
         cluster.stop(_STOP_S + self._write_s_max)
         self._sender.release()
+        self._bait.look_into_stores()
         self.stage = "restart"
         chores.start_again(cluster, keeper, following)
         self.stage = "reading"
@@ -214,4 +226,8 @@ class Trial:
 
     def _connect(self, request: Request) -> socket.socket:
         listener = request.entrance.listener
+        if request.entrance.protocol is Protocol.HANDSHAKE:
+            return self.cluster.break_off(request.handshake, request.member, listener)
+        if request.handshake is not None:
+            return self.cluster.connect_by(request.handshake, request.member)
         return self.cluster.connect(request.member, listener, is_certified=request.is_certified)
