@@ -38,7 +38,7 @@ _VITAL: Final = (
 )  # fmt: skip
 """The packages and modules that own shared state."""
 _READ_ONLY: Final = (
-    "core.model.", "core.auth.permissions.", "core.cluster.incarnations.",
+    "core.model.", "core.auth.permissions.", "core.cluster.incarnations.", "core.mvcc.usage.",
     "net.event_loop.leader_request_codec.", "net.store.sql.", "net.store.rendering.",
 )  # fmt: skip
 """Their parts that change none of it, whatever they call. SQL has a connection of its own."""
@@ -53,6 +53,7 @@ class Entrance(StrEnum):
     CONTROL = "control"
     JOIN = "join"
     PEER = "peer"
+    TLS = "tls"
 
 
 class Entered(Protocol):

@@ -16,16 +16,19 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable
-from functools import partial
-from typing import Final
+from typing import Final, TypeVarTuple
 
 import attrs
 import outcome
 
 from net.observe.telemetry import Logger
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
+from net.transport.certificates import key_fingerprint
 from net.transport.listen import Listener, PeerInfo, Role
 from net.transport.syncer import Jobs
 from net.transport.tls import certificate_names
+
+Ts = TypeVarTuple("Ts")
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
 """etcd's tlsHandshakeTimeout."""
@@ -65,7 +68,10 @@ class Handshakes:
         *,
         now_s: Callable[[], float],
         timeout_s: float = HANDSHAKE_TIMEOUT_S,
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
+        """A fault in a handshake that `boundary` absorbs closes its connection."""
+        self._boundary = boundary
         self._poll = poll
         self._jobs = jobs
         self._log = log
@@ -94,11 +100,7 @@ class Handshakes:
     def ready(self, handle: int) -> None:
         """Run the next step of the handshake whose socket the epoll reported."""
         shake = self.pending[handle]
-        if not isinstance(shake.sock, ssl.SSLSocket) and not self._wrap(shake):
-            return
-        assert isinstance(shake.sock, ssl.SSLSocket)
-        shake.is_running = True
-        self._jobs.submit(shake.sock.do_handshake, partial(self._stepped, shake))
+        self._guarded(shake, self._step, shake)
 
     def deliver(self) -> None:
         """Process the steps that threads have finished."""
@@ -113,7 +115,7 @@ class Handshakes:
             if shake.is_running:
                 shake.is_expired = True
             else:
-                self._drop(shake, "handshake timed out")
+                self._guarded(shake, self._drop, shake, "handshake timed out")
 
     def close(self) -> None:
         """Stop the threads, then close all pending sockets and those not taken from `done`."""
@@ -123,6 +125,21 @@ class Handshakes:
             self._drop(shake, "closing")
         while self.done:
             self.done.popleft()[0].close()
+
+    def _guarded(self, shake: _Handshake, work: Callable[[*Ts], None], *args: *Ts) -> None:
+        if self._boundary.run(Entrance.TLS, work, *args) is FAILED:
+            if self.pending.get(shake.handle) is shake:
+                self._forget(shake)
+            shake.sock.close()  # That also takes it out of the epoll.
+
+    def _step(self, shake: _Handshake) -> None:
+        if not isinstance(shake.sock, ssl.SSLSocket) and not self._wrap(shake):
+            return
+        assert isinstance(shake.sock, ssl.SSLSocket)
+        shake.is_running = True
+        self._jobs.submit(
+            shake.sock.do_handshake, lambda end: self._guarded(shake, self._stepped, shake, end)
+        )
 
     def _wrap(self, shake: _Handshake) -> bool:
         """Wrap the plain socket for TLS if its first byte is TLS; otherwise drop it."""
@@ -190,6 +207,7 @@ class Handshakes:
             common_name=names.common_name,
             names=names.all,
             key=listener.tls.judged_key(names),
+            issuer_keys=tuple(map(key_fingerprint, names.chain[1:])),
         )
         self.done.append((sock, peer))
 

@@ -110,6 +110,8 @@ class PeerInfo:
     names: tuple[str, ...] = ()
     key: str = ""
     """The fingerprint of its key, if a trust store has admitted that."""
+    issuer_keys: tuple[str, ...] = ()
+    """The fingerprints of the keys of the authorities that it sent with its certificate."""
 
 
 def parse_listen_url(text: str) -> ListenUrl:
@@ -130,9 +132,18 @@ def parse_listen_url(text: str) -> ListenUrl:
     if found is None or int(found["port"]) > 65535:
         raise ListenError(f'URL address does not have the form "host:port": {text}')
     host = found["host"] if found["six"] is None else found["six"]
-    if host not in ("", "localhost") and not _is_address(host):
+    if host not in ("", "localhost") and not is_address(host):
         raise ListenError(f"expected IP in URL for binding ({text})")
     return ListenUrl(scheme, host=host, port=int(found["port"]))
+
+
+def is_address(host: str) -> bool:
+    """Whether a host is an IP address, not a name."""
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
 
 
 def listen(
@@ -238,14 +249,6 @@ def _refusal(url: ListenUrl, error: OSError) -> ListenError:
     elif error.errno == errno.EACCES:
         hint = "; a port below 1024 or this directory needs more rights"
     return ListenError(f"cannot listen on {url}: {reason}{hint}")
-
-
-def _is_address(host: str) -> bool:
-    try:
-        ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 def _has_six() -> bool:

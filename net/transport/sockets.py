@@ -23,6 +23,7 @@ from typing import Final, Protocol
 import trio
 
 from net.observe.telemetry import Logger
+from net.transport.boundary import NO_BOUNDARY, Boundary
 from net.transport.handshake import Handshakes
 from net.transport.listen import Listener, PeerInfo, Role
 from net.transport.syncer import Jobs
@@ -241,6 +242,7 @@ class EpollSockets:
         *,
         connections_max: int = CONNECTIONS_MAX,
         handshake_timeout_s: float = 10.0,
+        boundary: Boundary = NO_BOUNDARY,
     ) -> None:
         self._log = log
         self._connections_max = connections_max
@@ -266,6 +268,7 @@ class EpollSockets:
             log,
             now_s=time.monotonic,
             timeout_s=handshake_timeout_s,
+            boundary=boundary,
         )
 
     def poll(self, timeout_s: float) -> Sequence[tuple[int, int]]:

@@ -1,16 +1,18 @@
 """Whether a client's certificate can pass for a member's, because both ports trust its issuer."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from net.transport.certificates import certificates_in, key_fingerprint, names_as_issuer, read_pem
 from server.configuration.config import Config
 from server.configuration.settings import Notice
 
 
-def shares_authority(config: Config) -> bool:
+def shares_authority(config: Config, shown_keys: Iterable[str] = ()) -> bool:
     """Whether one authority signs clients and members, and nothing else tells them apart.
 
-    It reads the files of the authorities, which may be replaced while the member runs.
+    It reads the files of the authorities, which may be replaced while the member runs. They do not
+    show whether a certificate that is in neither of them joins the two. A caller of the peer port
+    then has to send the clients' authority: `shown_keys` are the keys of those that it sent.
     """
     client, peer = config.client_tls, config.peer_tls
     if client is None or peer is None or not client.client_cert_required:
@@ -27,7 +29,7 @@ def shares_authority(config: Config) -> bool:
     except OSError:
         return True  # The listeners keep their old authorities, which may be the same.
     # By key: a renewed certificate of an authority verifies the same signatures.
-    if not set(map(key_fingerprint, of_clients)).isdisjoint(map(key_fingerprint, of_peers)):
+    if {*map(key_fingerprint, of_peers), *shown_keys} & set(map(key_fingerprint, of_clients)):
         return True
     # The peer port also accepts what an intermediate below one of its authorities signs.
     return any(names_as_issuer(each, above) for each in of_clients for above in of_peers)

@@ -9,6 +9,7 @@ import trio
 
 from core.mvcc import usage as core_usage
 from core.node import Node
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from server.doctor.facts import Prefix, Usage, printable
 from server.doctor.wording import percent
 
@@ -22,7 +23,9 @@ CHANGE_PERCENT_MAX: Final = 10
 class Census:
     """The counts of one member."""
 
-    def __init__(self, node: Node, nursery: trio.Nursery) -> None:
+    def __init__(self, node: Node, nursery: trio.Nursery, boundary: Boundary = NO_BOUNDARY) -> None:
+        """After a fault that `boundary` absorbs there is no usage, and the next call counts."""
+        self._boundary = boundary
         self._node = node
         self._nursery = nursery
         self._usage: Usage | None = None
@@ -38,7 +41,7 @@ class Census:
         """Return the usage and 100; or None and the percent done, if counting takes longer."""
         if self._counted is None and self._is_due():
             self._counted = trio.Event()
-            self._nursery.start_soon(self._count, self._counted)
+            self._nursery.start_soon(self._run, self._counted)
         if self._counted is not None:
             with trio.move_on_after(PATIENCE_S):
                 await self._counted.wait()
@@ -67,7 +70,14 @@ class Census:
         change_bytes = abs(self._node.state.resident_bytes - self._size_bytes)
         return change_bytes * 100 > self._size_bytes * CHANGE_PERCENT_MAX
 
-    async def _count(self, counted: trio.Event) -> None:
+    async def _run(self, counted: trio.Event) -> None:
+        # Pages and calls share a count; the page is the entrance that is always open.
+        if await self._boundary.wait(Entrance.HTTP, self._count()) is FAILED:
+            self._usage, self._revisions, self._rests_until_s = None, (0, 0), 0.0
+        self._counted = None
+        counted.set()
+
+    async def _count(self) -> None:
         # A count of long ago must not stand in for the new one; that of an open page may.
         if self._is_outdated() or trio.current_time() > self._rests_until_s + 5 * PATIENCE_S:
             self._usage = None
@@ -84,8 +94,6 @@ class Census:
         prefixes = tuple(_prefix(*row) for row in rows)
         self._usage = Usage(self._revisions[0], _prefix(b"", usage.total), prefixes)
         self._rests_until_s = trio.current_time() + REST_FACTOR * took_s
-        self._counted = None
-        counted.set()
 
 
 def _prefix(name: bytes, count: core_usage.Count) -> Prefix:

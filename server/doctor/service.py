@@ -49,7 +49,7 @@ class DoctorService:
         self._history = history
         self._nursery = nursery
         self._wake = wake
-        self._census = Census(node, nursery)
+        self._census = Census(node, nursery, boundary)
         self._pages = trio.Semaphore(WAITING_MAX)
         self._calls = trio.Semaphore(WAITING_MAX)
 

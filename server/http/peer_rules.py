@@ -7,13 +7,12 @@ refusal says what to do instead.
 
 from collections.abc import Iterable
 from http import HTTPStatus
-from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
 
 from net.peers.identity import is_loopback
 from net.transport.http1 import Http1Request, Http1Response
-from net.transport.listen import PeerInfo
+from net.transport.listen import PeerInfo, is_address
 from server.configuration.authorities import shares_authority
 from server.configuration.clustering import is_local
 from server.configuration.config import Config
@@ -38,7 +37,7 @@ def page_refusal(
     if config.access.refusal(request, is_secure=peer.is_secure) is None:
         return None
     host = _host_of("//" + (request.header(b"host") or b"").decode("latin-1"))
-    if _is_address(host) or (host and host in {"localhost", *map(_host_of, peer_urls)}):
+    if is_address(host) or (host and host in {"localhost", *map(_host_of, peer_urls)}):
         return None
     sentence = "unknown Host header: use the member's peer URL, or add the name to --host-whitelist"
     return fault(sentence, HTTPStatus.MISDIRECTED_REQUEST)
@@ -47,7 +46,7 @@ def page_refusal(
 def sql_refusal(peer: PeerInfo, config: Config, *, has_users: bool) -> str | None:
     """Return why a caller that counts as a member gets no SQL; None if it does."""
     if peer.is_secure:
-        if has_users and shares_authority(config):
+        if has_users and shares_authority(config, peer.issuer_keys):
             return (
                 f"{_USERS}, and the certificate may be a client's, since one authority signs "
                 f"clients and members: set --peer-cert-allowed-cn, or {_ON_THE_MACHINE}"
@@ -105,11 +104,3 @@ def _host_of(url: str) -> str:
         return urlsplit(url).hostname or ""
     except ValueError:
         return ""
-
-
-def _is_address(host: str) -> bool:
-    try:
-        ip_address(host)
-    except ValueError:
-        return False
-    return True

@@ -120,13 +120,14 @@ def _stamp(ground: Platform) -> str:
 async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
     """Serve once; return the exit code, or how the member restarts."""
     metrics = Metrics(rpc=rpc_table(has_handling=config.metrics_extensive))
-    sockets = ground.listen(config, log)
+    boundary = Boundary(log, metrics.internal_errors)
+    sockets = ground.listen(config, log, boundary)
     try:
         opened = ground.open(config, _node_config(config, ground), metrics, log)
     except BaseException:
         sockets.close()
         raise
-    port, endpoint = _port(config, opened, metrics, log, ground)
+    port, endpoint = _port(config, opened, metrics, log, ground, boundary)
     reactor = Reactor(
         sockets, port, log, now_ms=ground.now_ms, date=ground.date, boundary=port.boundary
     )
@@ -259,7 +260,12 @@ def _node_config(config: Config, ground: Platform) -> NodeConfig:
 
 
 def _port(
-    config: Config, opened: Opened, metrics: Metrics, log: Logger, ground: Platform
+    config: Config,
+    opened: Opened,
+    metrics: Metrics,
+    log: Logger,
+    ground: Platform,
+    boundary: Boundary,
 ) -> tuple[ClientPort, HttpEndpoint]:
     driver = opened.driver
     identity = opened.identity
@@ -271,7 +277,6 @@ def _port(
         lambda urls: member_id(urls, str(ground.bits(64))),
         metrics,
     )
-    boundary = Boundary(log, metrics.internal_errors)
     maintenance = _maintenance(config, driver, cluster, encoder, log, ground, boundary)
     make_services: Callable[..., Services] = Services
     if log.enabled(DEBUG):

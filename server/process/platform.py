@@ -26,6 +26,7 @@ from net.etcd.port import ClientPort, Helpers, Peers
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT, Logger
 from net.transport.application import Codec
+from net.transport.boundary import NO_BOUNDARY, Boundary
 from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Role, listen
 from net.transport.reactor import Reactor
 from net.transport.sockets import EpollSockets, Sockets
@@ -84,7 +85,7 @@ class Running:
 class Platform(Protocol):
     """All that a member uses of the system below it."""
 
-    def listen(self, config: Config, log: Logger) -> Sockets:
+    def listen(self, config: Config, log: Logger, boundary: Boundary = NO_BOUNDARY) -> Sockets:
         """Bind the listening sockets. Raises ListenError and TlsConfigError."""
         ...
 
@@ -152,7 +153,7 @@ class OsPlatform:
         self._urls: Sequence[str] = ()
         self._encrypted: Directory | None = None
 
-    def listen(self, config: Config, log: Logger) -> Sockets:
+    def listen(self, config: Config, log: Logger, boundary: Boundary = NO_BOUNDARY) -> Sockets:
         """Bind the listening sockets. Raises ListenError and TlsConfigError."""
         keep_private()
         _raise_file_limit(log)
@@ -161,7 +162,7 @@ class OsPlatform:
         bound = [str(each.url) for each in listeners if each.role is not Role.PEER]
         self._urls = bound[len(bound) - len(wanted) :]  # The control socket, if any, is first.
         self._manager.client_urls = self._urls[: len(config.listen_client)]
-        self._sockets = EpollSockets(listeners, log)
+        self._sockets = EpollSockets(listeners, log, boundary=boundary)
         return self._sockets
 
     def directory(self, config: Config) -> Directory:

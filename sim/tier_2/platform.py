@@ -27,6 +27,7 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
 from net.peers.hello import Contact
 from net.store.batch import Identity
+from net.transport.boundary import NO_BOUNDARY, Boundary
 from server.configuration.arguments import read_arguments
 from server.configuration.config import Config, configure
 from server.configuration.encryption import Encryption
@@ -242,7 +243,9 @@ class SimPlatform:
     is_dead: bool = False
     _held: list[Callable[[], None]] = field(factory=list[Callable[[], None]])
 
-    def listen(self, config: Config, log: Logger) -> StreamSockets:
+    def listen(
+        self, config: Config, log: Logger, boundary: Boundary = NO_BOUNDARY
+    ) -> StreamSockets:
         if not self.sockets.is_listening and not self.is_dead and self.renew is not None:
             is_stopped, self.sockets = self.sockets.is_stopped, self.renew()
             self.sockets.is_stopped = is_stopped

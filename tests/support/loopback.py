@@ -11,6 +11,7 @@ from itertools import count
 import trio
 
 from net.observe.telemetry import SILENT, Logger, Sink
+from net.transport.boundary import NO_BOUNDARY, Boundary
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from net.transport.listen import Listener, PeerInfo
 from net.transport.reactor import Application, Reactor
@@ -242,9 +243,12 @@ async def serving(
     *listeners: Listener,
     log: Logger = SILENT,
     handshake_timeout_s: float = 10.0,
+    boundary: Boundary = NO_BOUNDARY,
 ) -> AsyncGenerator[Reactor, None]:
     """Serve real listeners inside the body."""
-    sockets = EpollSockets(listeners, log, handshake_timeout_s=handshake_timeout_s)
+    sockets = EpollSockets(
+        listeners, log, handshake_timeout_s=handshake_timeout_s, boundary=boundary
+    )
     reactor = Reactor(sockets, application, log, now_ms=lambda: time.monotonic_ns() // 1_000_000)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(reactor.run)

@@ -59,7 +59,8 @@ def test_each_error_is_counted_and_each_place_logged_once_without_its_text(edge)
         assert (
             edge.boundary.run(Entrance.HTTP, checks.check_txn, Txn(None, None, None), 1) is FAILED
         )
-    assert edge.counts == {"grpc": 3, "gateway": 0, "http": 3, "control": 0, "join": 0, "peer": 0}
+    others = ("gateway", "control", "join", "peer", "tls")
+    assert edge.counts == {"grpc": 3, "http": 3, **dict.fromkeys(others, 0)}
     first, second = map(json.loads, edge.lines.lines)
     assert (first["error"], first["trace"][-1].split()[1]) == ("LookupError", "raising")
     assert second["trace"][-1].startswith("core.model.checks:")

@@ -17,6 +17,8 @@ import trio
 
 from net.observe.telemetry import SILENT
 from net.transport import sockets
+from net.transport.boundary import Boundary
+from net.transport.certificates import certificates_in, key_fingerprint
 from net.transport.listen import Listener, ListenUrl, PeerInfo, Role, listen
 from net.transport.reactor import Reactor
 from net.transport.sockets import EpollSockets
@@ -418,6 +420,46 @@ def test_a_connection_that_is_reset_before_it_is_accepted_ends_only_itself(
             await speaker.send_all(PREFACE + b"hello")
             assert await read_exactly(speaker, 5) == b"HELLO"
             await trio.aclose_forcefully(speaker)
+
+    run(main)
+
+
+@pytest.mark.parametrize("faulty", ["context", "refusal", "judged_key"])
+def test_a_fault_in_a_handshake_closes_only_its_connection(
+    authority: Authority, tls_options: TlsOptions, faulty: str
+) -> None:
+    async def main() -> None:
+        listener, counts, context = secure(tls_options), {}, client_context(authority.ca_file)
+        async with serving(EchoApplication(), listener, boundary=Boundary(SILENT, counts)):
+            setattr(listener.tls, faulty, lambda *_: 1 // 0)
+            first = trio.SSLStream(await dial(listener), context, server_hostname="localhost")
+            assert await is_refused(first, PREFACE + b"hello")
+            delattr(listener.tls, faulty)
+            speaker = await dial_tls(listener, context)
+            await speaker.send_all(PREFACE + b"hello")
+            assert await read_exactly(speaker, 5) == b"HELLO"
+            await trio.aclose_forcefully(speaker)
+        assert {name: count for name, count in counts.items() if count} == {"tls": 1}
+
+    run(main)
+
+
+def test_the_authorities_that_a_client_sends_are_known_by_their_keys(
+    authority: Authority, tls_options: TlsOptions
+) -> None:
+    middle = authority.below("middle")
+    lowest = middle.below("lowest")
+    context = client_context(authority.ca_file, lowest.issue("deep", "localhost"))
+    sent = [certificates_in(Path(each.ca_file).read_text())[0] for each in (lowest, middle)]
+
+    async def main() -> None:
+        listener = secure(attrs.evolve(tls_options, trusted_ca_file=authority.ca_file))
+        async with serving(application := EchoApplication(), listener):
+            speaker = await dial_tls(listener, context)
+            await speaker.send_all(PREFACE + b"hello")
+            assert await read_exactly(speaker, 5) == b"HELLO"
+            await trio.aclose_forcefully(speaker)
+        assert set(map(key_fingerprint, sent)) <= set(application.codecs[0].peer.issuer_keys)
 
     run(main)
 

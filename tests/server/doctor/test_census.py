@@ -4,9 +4,13 @@ import trio
 from trio.testing import MockClock
 
 from core.model.operations import Put
+from core.mvcc import usage as core_usage
 from core.mvcc.state import State
 from core.node import Node
+from net.observe.telemetry import SILENT
+from net.transport.boundary import Boundary
 from server.doctor.census import PATIENCE_S, Census
+from sim.environment.swapping import swapped
 from tests.support.driver_world import CONFIG
 from tests.support.random_states import do
 
@@ -38,3 +42,17 @@ def test_keys_are_counted_again_after_a_rest_or_a_large_change() -> None:
             assert await keys() == 5_002
 
     trio.run(play, clock=clock)
+
+
+def test_a_fault_in_a_count_leaves_no_usage_and_the_next_call_counts_again() -> None:
+    state, counts = State(), {}
+    do(state, Put(b"/a/1", b""))
+
+    async def play() -> None:
+        async with trio.open_nursery() as nursery:
+            census = Census(Node(state, CONFIG), nursery, Boundary(SILENT, counts))
+            with swapped(core_usage, "prefix_of", lambda _: 1 // 0):
+                assert (await census.usage(), counts["http"]) == ((None, 0), 1)
+            assert (await census.usage())[0].total.keys == 1
+
+    trio.run(play)

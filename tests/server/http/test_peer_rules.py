@@ -4,8 +4,9 @@ import json
 
 import pytest
 import trustme
+from attrs import evolve
 
-from net.transport.certificates import certificates_in, names_as_issuer
+from net.transport.certificates import certificates_in, key_fingerprint, names_as_issuer
 from net.transport.http1 import Http1Pending, Http1Request
 from net.transport.listen import PeerInfo, Role
 from server.configuration.authorities import authority_notices
@@ -128,3 +129,22 @@ def test_one_authority_for_both_ports_is_a_warning_and_no_sql_past_users(
 def test_a_root_is_below_no_authority_of_the_same_name():
     (root,) = certificates_in(trustme.CA().cert_pem.bytes().decode())
     assert not names_as_issuer(root, root)
+
+
+def test_a_client_s_authority_far_below_that_of_members_gets_no_sql_past_users(tmp_path):
+    above = trustme.CA()
+    middle = above.create_child_ca()
+    of_clients, beside = middle.create_child_ca(), middle.create_child_ca()
+    of_clients.cert_pem.write_to_path(tmp_path / "clients")
+    above.cert_pem.write_to_path(tmp_path / "peers")
+    asked = control(
+        *CERTIFIED, f"--trusted-ca-file={tmp_path}/clients", "--peer-cert-file=c",
+        "--peer-key-file=k", f"--peer-trusted-ca-file={tmp_path}/peers", has_users=True,
+    )  # fmt: skip
+
+    def caller(*chain):
+        sent = certificates_in(b"".join(each.cert_pem.bytes() for each in chain).decode())
+        return evolve(MEMBER, issuer_keys=tuple(map(key_fingerprint, sent)))
+
+    assert refusal(asked, caller(of_clients, middle), "sql") == USERS
+    assert refusal(asked, caller(beside, middle), "sql") is None
