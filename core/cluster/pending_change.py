@@ -13,7 +13,7 @@ from typing import NamedTuple
 from core.apply.membership import addressed, change_of, refusal
 from core.cluster.peer_status import PeerStatus
 from core.cluster.reconfig_check import LeaderView, quorum_refusal
-from core.cluster.roles import next_assignment
+from core.cluster.roles import LOST_MS, before_leaving, next_assignment
 from core.events.effects import Reply
 from core.events.inputs import Greeted, Linked, Progressed
 from core.model import errors
@@ -76,11 +76,15 @@ class MembershipQueue:
         self._queue: deque[_Waiting] = deque()
         self._publish_at_ms = 0
         self._roles_at_ms = 0
+        self._leaving_ms: dict[int, int] = {}
+        """When each member asked to become a spare, as it does before it stops."""
 
     def ask(self, token: object, command: MembersChange, standing: Leadership) -> list[Reply]:
         """Queue a change, as leader; return the answers that are known at once."""
         if len(self._queue) >= CHANGES_WAITING_MAX:
             return [Reply(token, errors.TOO_MANY_REQUESTS)]
+        if self._is_leave(token, command) and command.id in standing.state.members:
+            self._leaving_ms[command.id] = self.now_ms
         self._queue.append(_Waiting(token, command, self.now_ms))
         return self.propose_next(standing)
 
@@ -117,6 +121,7 @@ class MembershipQueue:
     def linked(self, given: Linked) -> None:
         """Record that a connection to another member was established or lost."""
         self.contacts.linked(given.peer, self.now_ms, up=given.up)
+        self._leaving_ms.pop(given.peer, None)
 
     def greeted(self, given: Greeted) -> None:
         """Record the data directory that another member named."""
@@ -145,9 +150,10 @@ class MembershipQueue:
     def successor(self, state: State) -> int:
         """Return the transferee for leadership: the voter with the oldest connection, as etcd.
 
-        0 if no voter is connected. A voter with a full disk is chosen only if there is no other.
+        0 if no voter is connected. One that stops, or whose disk is full, is the last choice.
         """
-        return self._steadiest(self._other_voters(state))
+        others, leaving = self._other_voters(state), self._leaving()
+        return self._steadiest([e for e in others if e not in leaving]) or self._steadiest(others)
 
     def successor_with_room(self, state: State) -> int:
         """Return which member should lead in place of this one, whose disk is full; 0 for none.
@@ -189,10 +195,16 @@ class MembershipQueue:
         return self._config.member_id in state.removed
 
     def role_to_leave_with(self, state: State) -> RoleAssign | None:
-        """Return the role to request before this member leaves, if another can take its vote."""
+        """Return the role to request before this member leaves; None if there is none to hand on.
+
+        A stand-by asks too, so that the leader gives it no vote while it stops.
+        """
         own = state.members.get(self._config.member_id)
-        if not self._config.voters_wanted or own is None or not own.votes:
+        if not self._config.voters_wanted or own is None:
             return None
+        if not own.votes:
+            is_stand_by = own.role == MemberRole.STAND_BY
+            return RoleAssign(own.id, MemberRole.SPARE) if is_stand_by else None
         others = [each for each in state.members.values() if each.is_learner]
         if not any(self.contacts.is_linked(each.id) for each in others):
             return None
@@ -218,21 +230,40 @@ class MembershipQueue:
         replies: list[Reply] = []
         state = standing.state
         while standing.may_order and self._queue and not self.under_way:
-            token, command, _ = self._queue.popleft()
+            asked = self._queue.popleft()
+            token, command, _ = asked
+            first = None
+            if self._is_leave(token, command):
+                first = before_leaving(self._view(state), command.id, self._config.voters_wanted)
+            if isinstance(first, RoleAssign):
+                token, command = OWN, first
             command = addressed(state.members, command)
-            failure = self._judge(state, command)
-            if failure is None:
-                change = change_of(state.members, command)
-                self.under_way = self._order(token, command, change)
-            else:
-                replies.append(Reply(token, failure))
+            failure = first if isinstance(first, Failure) else self._judge(state, command)
+            if failure is not None:
+                replies.append(Reply(asked.token, failure))
+                continue
+            self.under_way = self._order(token, command, change_of(state.members, command))
+            if first is not None:
+                self._queue.appendleft(asked)
         return _heard(replies)
+
+    def _is_leave(self, token: object, command: MembersChange) -> bool:
+        """Whether a change is the request of a member that stops, where roles are automatic."""
+        is_spare = isinstance(command, RoleAssign) and command.role == MemberRole.SPARE
+        return is_spare and token is not OWN and self._config.voters_wanted > 0
+
+    def _leaving(self) -> list[int]:
+        """Return the members that are stopping. One that is still connected later has stayed."""
+        return [each for each, at_ms in self._leaving_ms.items() if self.now_ms - at_ms < LOST_MS]
+
+    def _view(self, state: State) -> LeaderView:
+        own = self._config.member_id
+        return LeaderView(state.members, own, self.contacts, self.now_ms, self._leaving())
 
     def _judge(self, state: State, command: MembersChange) -> Failure | None:
         """Return why a change is refused before it is proposed; None if it is valid."""
         config = self._config
-        view = LeaderView(state.members, config.member_id, self.contacts, self.now_ms)
-        failure = quorum_refusal(view, command, strict=config.is_strict)
+        failure = quorum_refusal(self._view(state), command, strict=config.is_strict)
         failure = failure or refusal(state, command)
         is_fixed = config.are_members_fixed
         if failure is None and is_fixed and change_of(state.members, command):
@@ -316,8 +347,7 @@ class MembershipQueue:
         config = self._config
         if not config.voters_wanted:
             return None
-        view = LeaderView(state.members, config.member_id, self.contacts, self.now_ms)
-        return next_assignment(view, config.voters_wanted, config.stand_bys_wanted)
+        return next_assignment(self._view(state), config.voters_wanted, config.stand_bys_wanted)
 
 
 def _heard(replies: list[Reply]) -> list[Reply]:

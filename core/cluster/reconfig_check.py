@@ -5,7 +5,7 @@ member table afterwards, as in etcd. Source: etcd server/etcdserver/server.go ma
 mayRemoveMember, mayPromoteMember and membership/cluster.go IsReadyTo... (behaviour, not code).
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from attrs import frozen
 
@@ -36,6 +36,8 @@ class LeaderView:
     own: int
     contacts: PeerStatus
     now_ms: int
+    leaving: Collection[int] = ()
+    """Members that have said that they stop. They get no role."""
 
 
 def quorum_refusal(view: LeaderView, command: MembersChange, *, strict: bool) -> Failure | None:

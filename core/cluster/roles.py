@@ -3,12 +3,14 @@
 A pure function returns one step at a time, the same one for the same view. Voters come first: a
 lost voter is replaced before it is demoted, by a stand-by if there is one, from the failure domain
 with the fewest voters. Then votes are spread: a failure domain without a vote gets one from a
-domain with several. Source: go-dqlite app/roles.go (behaviour, not code).
+domain with several. A voter that stops keeps its vote until a successor has one.
+Source: go-dqlite app/roles.go (behaviour, not code).
 """
 
 from collections.abc import Sequence
 
 from core.cluster.reconfig_check import LeaderView
+from core.model.errors import UNHEALTHY, Failure
 from core.model.members import Member, MemberRole
 from core.model.operations import RoleAssign
 
@@ -27,14 +29,14 @@ def next_assignment(
         return _shrink(view, members)
     voters, lost_voters = _split(view, members, MemberRole.VOTER)
     stand_bys, lost_stand_bys = _split(view, members, MemberRole.STAND_BY)
-    spares, _ = _split(view, members, MemberRole.SPARE)
-    if len(voters) < voters_wanted:
-        ready = [each for each in (*stand_bys, *spares) if view.contacts.is_in_sync(each.id)]
-        if ready:
-            return RoleAssign(_best(ready, voters).id, MemberRole.VOTER)
+    spares = _staying(view, _split(view, members, MemberRole.SPARE)[0])
+    if len(voters) < voters_wanted and (ready := _ready(view, (*stand_bys, *spares))):
+        return RoleAssign(_best(ready, voters).id, MemberRole.VOTER)
     surplus = [each for each in voters if each.id != view.own]
     if len(voters) > voters_wanted and surplus:
-        return RoleAssign(_worst(surplus, voters).id, MemberRole.STAND_BY)
+        # After a change of the leader, this completes the leaving of a voter.
+        gone = [e for e in surplus if e.id in view.leaving or not view.contacts.is_linked(e.id)]
+        return RoleAssign(_worst(gone or surplus, voters).id, MemberRole.STAND_BY)
     if lost_voters and len(voters) >= voters_wanted:
         return RoleAssign(lost_voters[0].id, MemberRole.SPARE)
     if (spreading := _spreading(view, voters, (*stand_bys, *spares))) is not None:
@@ -48,16 +50,39 @@ def next_assignment(
     return None
 
 
+def before_leaving(
+    view: LeaderView, leaving: int, voters_wanted: int
+) -> RoleAssign | Failure | None:
+    """Return the promotion that must come before a member becomes a spare, or why it cannot.
+
+    None if it may become one now: it has no vote, or enough voters stay.
+    """
+    voters = [each.id for each in view.members.values() if each.votes]
+    if leaving not in voters or len(voters) > voters_wanted:
+        return None
+    successor = replacement(view, leaving)
+    return UNHEALTHY if successor is None else RoleAssign(successor.id, MemberRole.VOTER)
+
+
 def replacement(view: LeaderView, leaving: int) -> Member | None:
     """Return which member takes the vote of one that leaves; None if no member is in sync."""
     members = [member for _, member in sorted(view.members.items())]
     voters, _ = _split(view, members, MemberRole.VOTER)
     stand_bys, _ = _split(view, members, MemberRole.STAND_BY)
     spares, _ = _split(view, members, MemberRole.SPARE)
-    ready = [each for each in (*stand_bys, *spares) if view.contacts.is_in_sync(each.id)]
+    ready = _ready(view, (*stand_bys, *spares))
     if not ready:
         return None
     return _best(ready, [each for each in voters if each.id != leaving])
+
+
+def _ready(view: LeaderView, members: Sequence[Member]) -> list[Member]:
+    """Return the members that can take a vote now."""
+    return [each for each in _staying(view, members) if view.contacts.is_in_sync(each.id)]
+
+
+def _staying(view: LeaderView, members: Sequence[Member]) -> list[Member]:
+    return [each for each in members if each.id not in view.leaving]
 
 
 def _shrink(view: LeaderView, members: Sequence[Member]) -> RoleAssign | None:
@@ -84,10 +109,8 @@ def _spreading(
         return None
     ready = [
         each
-        for each in others
-        if each.failure_domain not in domains
-        and contacts.is_in_sync(each.id)
-        and contacts.is_healthy(each.id, view.now_ms)
+        for each in _ready(view, others)
+        if each.failure_domain not in domains and contacts.is_healthy(each.id, view.now_ms)
     ]
     return _best(ready, voters) if ready else None
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from attrs import define, evolve
 
+from core.cluster.roles import LOST_MS
 from core.events import inputs
 from core.events.effects import Effect, Propose, ProposeChange, TransferLeadership
 from core.model import errors, operations as ops
@@ -59,6 +60,7 @@ class MembersFuzzer(CoreFuzzer):
         """When each request without an answer came."""
         self._elected_ms = 0
         self._is_requested = False
+        self._leaving_ms: dict[int, int] = {}
         for each in range(1, self.pick(2, 3, 4, 4, 5, 6)):
             name = f"m{each}" if each == ME or self.odds(0.7) else ""
             self._enter(
@@ -138,7 +140,7 @@ class MembersFuzzer(CoreFuzzer):
     def _commit(self) -> None:
         if self.state.applied_term < self.term:
             self.commit()
-        while self._log:
+        while self._log or self._resumes():
             proposal, due = self._log.pop(0), configuration(self.state.members)
             if self.odds(0.05):
                 self.fail(proposal.sequence)
@@ -150,6 +152,14 @@ class MembersFuzzer(CoreFuzzer):
                 due = dict(changed(due, proposal.change))
             same("INV-CHANGE-FITS", configuration(self.state.members), due)
         same("requests without an answer", self._asked, {})
+
+    def _resumes(self) -> bool:
+        """Let the request of a member that leaves go on behind the promotion of its successor."""
+        if self._asked:
+            self._is_requested = True
+            self.tick(0)
+            self._is_requested = False
+        return bool(self._log)
 
     def _enter(self, command: ops.Command) -> None:
         self._table.enter(command, self.state.applied_index + 1)
@@ -180,6 +190,8 @@ class MembersFuzzer(CoreFuzzer):
     def _ask(self, command: ops.MembersChange) -> object:
         token = next(self.tokens)
         self._asked[token], self._is_requested = self.now_ms, True
+        if self._is_leave(command):
+            self._leaving_ms[command.id] = self.now_ms
         answers = answers_in(self.step(inputs.ChangeReceived(token, command)))
         self._is_requested = False
         return answers.get(token)
@@ -187,7 +199,9 @@ class MembersFuzzer(CoreFuzzer):
     def _request(self) -> None:
         self._commit()
         command = drawn_change(self)
-        if isinstance(command, ops.RoleAssign) and command.id in self._table.members:
+        if self._is_leave(command) and self._needs_successor(command.id):
+            due = None if self._has_successor() else errors.UNHEALTHY
+        elif isinstance(command, ops.RoleAssign) and command.id in self._table.members:
             due = self._refusal(command._replace(was=self._table.members[command.id].role))
         else:
             due = self._refusal(command)
@@ -204,6 +218,22 @@ class MembersFuzzer(CoreFuzzer):
             return
         answers = [list(answers_in(self.tick(ms)).values()) for ms in (_TIMEOUT_MS - 1, 1)]
         same("answers", answers, [[], [errors.TIMED_OUT]])
+
+    def _is_leave(self, command: ops.MembersChange) -> bool:
+        is_spare = isinstance(command, ops.RoleAssign) and command.role == MemberRole.SPARE
+        return is_spare and self.node.config.voters_wanted > 0 and command.id in self._table.members
+
+    def _needs_successor(self, number: int) -> bool:
+        """Whether the cluster would have too few voters without this member's vote."""
+        voters = [each.id for each in self._table.members.values() if each.votes]
+        return number in voters and len(voters) <= self.node.config.voters_wanted
+
+    def _has_successor(self) -> bool:
+        leaving = [
+            each for each, at_ms in self._leaving_ms.items() if self.now_ms - at_ms < LOST_MS
+        ]
+        learners = [each.id for each in self._table.members.values() if each.is_learner]
+        return any(self._peers[each].is_in_sync for each in learners if each not in leaving)
 
     def _refusal(self, command: ops.MembersChange) -> Failure | None:
         found = (failure for is_so, failure in self._obstacles(command) if is_so)
@@ -274,6 +304,7 @@ class MembersFuzzer(CoreFuzzer):
         if peer.is_linked != is_up:
             peer.is_linked, peer.changed_ms = is_up, self.now_ms
         self.step(inputs.Linked(number, is_up))
+        self._leaving_ms.pop(number, None)
 
     def _lose_disk(self) -> None:
         self._commit()
