@@ -103,7 +103,9 @@ def listed(config: Config) -> Joined:
         mine = [each for each in members if own & set(each.peer_urls)]
         if not mine:
             raise JoinError(_unknown(config, members))
-        _check_counts(config, members)
+        if not mine[0].name:
+            # A member that ran before keeps its first list, while the cluster has changed since.
+            _check_counts(config, members)
         if mine[0].name and not mine[0].is_named:
             raise JoinError(
                 f"member {mine[0].id:x} has already been bootstrapped: its data is not in "

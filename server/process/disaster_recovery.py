@@ -3,7 +3,7 @@
     DIR/recovering/copy/      store and journal of the member; the whole journal is applied
     DIR/recovering/new/       the directory of the new cluster, complete and durable
     DIR/recovering/ready      from here on files are only renamed, in this order:
-    DIR/before-recover-<t>/   the old files, unchanged
+    DIR/before-recover-<t>/   the old files, unchanged; a mounted journal gets its own such folder
     DIR/recovering/moved      all old files are moved
     DIR/                      the new files, and what people wrote (certificates, failure domain)
 
@@ -17,6 +17,7 @@ can only be there. The new cluster has a new ID, so members of the old one can n
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 from collections.abc import Iterator
@@ -51,6 +52,8 @@ _KEPT: Final = frozenset({LOCK, WORK, dqlite.CERTIFICATE, dqlite.KEY, dqlite.FAI
                           dqlite.TUNING, CERTS})  # fmt: skip
 """Files that are not moved: those that people wrote, and those that are open."""
 _NOT_COPIED: Final = frozenset({LOCK, WORK, SOCKET, "reserve"})
+_CANNOT_MOVE: Final = frozenset({errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EPERM, errno.EROFS})
+"""Why a directory cannot be renamed: it is a mount point, or its parent is not this user's."""
 _CONFIG: Final = NodeConfig(
     member_id=0,
     origin=0,
@@ -178,14 +181,16 @@ def rebuild(
 def finish(places: Places) -> str:
     """Finish a move; return the path of the old files."""
     with open(places.work("ready"), encoding="ascii") as file:
-        backup = os.path.join(places.data, BACKUP + file.read().strip())
+        aside = BACKUP + file.read().strip()
+    backup = os.path.join(places.data, aside)
     if not os.path.exists(places.work("moved")):
         os.makedirs(backup, exist_ok=True)
         for name in os.listdir(places.data):
             if name not in _KEPT and not name.startswith(BACKUP):
-                os.rename(os.path.join(places.data, name), os.path.join(backup, name))
+                _move_aside(os.path.join(places.data, name), os.path.join(backup, name), aside)
         if _is_apart(places) and os.path.isdir(places.journal):
-            os.rename(places.journal, f"{places.journal}.{os.path.basename(backup)}")
+            _move_journal(places.journal, aside)
+        sync_directory(backup)
         sync_directory(places.data)
         replace_file(places.work(), "moved", "")
     for name in os.listdir(places.work("new")):
@@ -195,6 +200,41 @@ def finish(places: Places) -> str:
     shutil.rmtree(places.work())
     sync_directory(places.data)
     return backup
+
+
+def _move_journal(journal: str, aside: str) -> None:
+    """Move a journal that lies apart: beside its directory, or into it if that must stay.
+
+    The directory of a link stays, or the next journal would be created on another disk.
+    """
+    journal = os.path.abspath(journal)
+    if os.path.islink(journal) or os.path.exists(os.path.join(journal, aside)):
+        _move_within(journal, aside)
+    else:
+        _move_aside(journal, f"{journal}.{aside}", aside)
+        sync_directory(os.path.dirname(journal))
+
+
+def _move_aside(path: str, target: str, aside: str) -> None:
+    """Rename a file or directory. A directory that cannot move gets its files moved to `aside`."""
+    try:
+        os.rename(path, target)
+    except OSError as error:
+        if error.errno not in _CANNOT_MOVE or not os.path.isdir(path):
+            raise
+        _move_within(path, aside)
+
+
+def _move_within(directory: str, aside: str) -> None:
+    target = os.path.join(directory, aside)
+    names = [e for e in os.listdir(directory) if os.path.isfile(os.path.join(directory, e))]
+    if not names:
+        return
+    os.makedirs(target, exist_ok=True)
+    for name in names:
+        os.rename(os.path.join(directory, name), os.path.join(target, name))
+    sync_directory(target)
+    sync_directory(directory)
 
 
 def _copy(places: Places) -> None:
@@ -209,7 +249,11 @@ def _copy(places: Places) -> None:
             continue
         if os.path.isfile(path):
             shutil.copy2(path, places.work("copy", name))
-    shutil.copytree(places.journal, places.work("copy", "journal"))
+    # Folders there are not the journal's: lost+found, or old files that were moved aside.
+    os.makedirs(places.work("copy", "journal"))
+    for name in os.listdir(places.journal):
+        if os.path.isfile(path := os.path.join(places.journal, name)):
+            shutil.copy2(path, places.work("copy", "journal", name))
 
 
 def _apply_all(disk: Disk, directory: str, snapshot: str) -> None:

@@ -28,7 +28,9 @@ CASES = Path(__file__).parent / "cases"
 AT_A_TIME = 6
 PATIENCE_S = 300
 RIGHT, WRONG = 0, 1
-SLOW = frozenset({"full-disk-after-a-clean-stop", "stop-as-process-1"})
+SLOW = frozenset(
+    {"full-disk-after-a-clean-stop", "recover-with-a-mounted-journal", "stop-as-process-1"}
+)
 """These need root, and are skipped without it."""
 
 

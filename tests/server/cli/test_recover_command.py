@@ -158,6 +158,19 @@ def test_a_journal_on_a_disk_of_its_own_is_kept_beside_it(tmp_path: Path) -> Non
     assert keys(where)[0] == [b"/a", b"/b"]
 
 
+def test_a_journal_whose_directory_cannot_move_is_kept_within_it(tmp_path: Path) -> None:
+    where = lost(tmp_path / "d")
+    os.rename(where / "journal", tmp_path / "disk")
+    (tmp_path / "disk" / "lost+found").mkdir()
+    (tmp_path / "w").symlink_to(tmp_path / "disk")
+    segments = sorted(each.name for each in (tmp_path / "disk").glob("*.seg"))
+    told = trine("recover", str(where), f"--wal-dir={tmp_path / 'w'}", "--yes")
+    assert (told.code, told.err) == (0, "")
+    kept, found = sorted((tmp_path / "w").iterdir())
+    assert (sorted(each.name for each in kept.iterdir()), found.name) == (segments, "lost+found")
+    assert keys(where)[0] == [b"/a", b"/b"]
+
+
 def test_a_running_member_is_left_alone(tmp_path: Path) -> None:
     lost(tmp_path / "d")
     member = opened(tmp_path / "d")

@@ -160,3 +160,11 @@ def test_a_file_of_that_name_that_says_nothing_is_told(tmp_path: Path, text: str
     (tmp_path / "join").write_text(text)
     with pytest.raises(JoinError, match="the cluster to join is unknown"):
         remembered(str(tmp_path))
+
+
+def test_a_member_that_lost_its_disk_comes_back_with_the_list_of_its_first_start() -> None:
+    later = KnownMember(0xD4, "d", ("http://10.0.0.4:1",))
+    table = rows(OLD, attrs.evolve(NEW, name="new"), later)
+    table[1]["isNamed"] = True
+    with serving_control(lambda *_: (200, table, {"X-Etcd-Cluster-ID": "cc"})) as at:
+        assert find(existing(at.url)).member_id == 0xC3
