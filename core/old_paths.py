@@ -259,6 +259,8 @@ MODULES: Final[Mapping[str, str]] = {
     "sim.tier2_moments": "sim.tier_2.moments",
     "sim.tier2_peers": "sim.tier_2.peers",
     "sim.tier2_torture": "sim.tier_2.torture",
+    "sim.tier_1.greetings": "sim.tier_1.papers",
+    "sim.tier_2.greetings": "sim.retired",
     "sim.trial": "sim.batches.trial",
     "sim.truth": "sim.consensus.raft_checker",
     "sim.vfs": "sim.environment.vfs",
@@ -509,6 +511,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "ROLE_DISHES": "ROLE_FAULTS",
         "WHOLE_DISHES": "WHOLE_MEMBER_FAULTS",
     },
+    "sim.tier_1.papers": {"greet": "sim.retired.greet"},
     "sim.tier_2.platform": {"SimGround": "SimPlatform"},
 }
 """For each module of today: the public names that were renamed in it, and what they are now.

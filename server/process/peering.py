@@ -21,7 +21,7 @@ from net.peers.dial import Adopt, ThreadDialler
 from net.peers.hello import Contact
 from net.peers.identity import hosts, is_loopback
 from net.peers.limits import CALL_MS
-from net.peers.mesh import Mesh, Self
+from net.peers.mesh import Dialler, Mesh, Self
 from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
 from net.peers.staging import Stager
@@ -222,7 +222,6 @@ def member_peers(
     adopt: Adopt,
 ) -> MemberPeers:
     """Return the other members of a running one. Raises TlsConfigError."""
-    identity = opened.identity
     options = peer_tls(config)
     dialler = ThreadDialler(
         None if options is None else lambda: dialling_context(options, config.peer_dial_pair),
@@ -230,6 +229,24 @@ def member_peers(
         adopt,
         config.peer_plaintext,
     )
+    return peers_over(
+        dialler, config, opened, maintenance, log, where=where, bits=bits, clock_us=clock_us
+    )
+
+
+def peers_over(
+    dialler: Dialler,
+    config: Config,
+    opened: Opened,
+    maintenance: Maintenance,
+    log: Logger,
+    *,
+    where: Directory,
+    bits: Callable[[int], int],
+    clock_us: Callable[[], int],
+) -> MemberPeers:
+    """Return the other members of a running one, over the connections that `dialler` opens."""
+    identity = opened.identity
     me = Self(identity.cluster_id, identity.member_id, bits(64), config.peer_pinned)
     first = first_contacts(config, restored_for(opened.driver.store))
     roster = LogRoster(opened.driver, first)

@@ -1,4 +1,7 @@
-"""The network between members: links that behave like TCP connections.
+"""The network between members: its faults, and links for the perfect log that behave like TCP.
+
+Members with a Raft engine open their own connections (`sim.environment.wires`), which meet the same
+faults. The rest of this description is about the links of the perfect log.
 
 A connection delivers messages in order in each direction, and loses none unless it breaks. Messages
 of a broken connection are never delivered. Messages that a partition blocks wait, as in a socket's
@@ -77,7 +80,7 @@ class _Link:
 
 
 @define(eq=False)
-class _Way:
+class Route:
     """One direction between two members."""
 
     source: int
@@ -91,6 +94,10 @@ class _Way:
     delays_us: list[int] = field(factory=list[int])
     rates: list[int] = field(factory=list[int])
     noises: list[Noise] = field(factory=list[Noise])
+    drops: list[int] = field(factory=list[int])
+    """Percentages of TCP segments that are lost, and sent again."""
+    busy_us: int = 0
+    """Until when a limited rate keeps TCP's bytes from leaving."""
     last_us: int = 0
     """Arrival time of the last message under way. Later messages arrive after it."""
     queue: list[_Packet] = field(factory=list[_Packet])
@@ -115,6 +122,10 @@ class Network:
         themselves."""
         self.leaving: Callable[[int, int, str, bytes], None] = lambda _a, _b, _kind, _data: None
         """Members call it for each message of their engines: machine, peer's id, kind, bytes."""
+        self.resumes: Callable[[int, int], None] = lambda _source, _target: None
+        """Called when a fault ends that kept bytes of one direction waiting."""
+        self.resets: Callable[[int, int], None] = lambda _a, _b: None
+        """Called when all connections of two members break."""
         self._ports: dict[int, Port] = {}
         self._links = {(a, b): _Link() for b in range(size) for a in range(b)}
         self._ways = {(a, b): self._way(a, b) for a in range(size) for b in range(size) if a != b}
@@ -134,6 +145,10 @@ class Network:
         for peer in range(self.size):
             if peer != member:
                 self._break(member, peer)
+
+    def route(self, source: int, target: int) -> Route:
+        """Return one direction between two members, with its faults."""
+        return self._ways[source, target]
 
     def is_free(self, a: int, b: int) -> bool:
         """Whether two members run and no fault blocks or loses messages between them."""
@@ -157,7 +172,7 @@ class Network:
         else:
             self._forward(way, packet)
 
-    # Faults. For the next five, each call with `on=True` must be undone by one with `on=False`.
+    # Faults. For the next six, each call with `on=True` must be undone by one with `on=False`.
 
     def hold(self, source: int, target: int, *, on: bool) -> None:
         """Block one direction, or unblock it."""
@@ -172,6 +187,7 @@ class Network:
             for packet in held:
                 self._forward(way, packet)
             self._want(source, target)
+            self.resumes(source, target)
 
     def lose(self, source: int, target: int, *, on: bool) -> None:
         """Lose messages in one direction without an error. At the end the connection breaks."""
@@ -191,6 +207,14 @@ class Network:
             queue, way.queue = way.queue, []
             for packet in queue:
                 self._forward(way, packet)
+            way.busy_us = 0
+            self.resumes(source, target)
+
+    def drop(self, source: int, target: int, percent: int, *, on: bool) -> None:
+        """Lose a share of the segments of TCP connections. Only Raft's members have those."""
+        _grip(self._ways[source, target].drops, percent, on)
+        if not on:
+            self.resumes(source, target)
 
     def noise(self, source: int, target: int, noise: Noise, *, on: bool) -> None:
         """Lose, duplicate and reorder datagrams."""
@@ -216,19 +240,20 @@ class Network:
         """Break the connection between two members. They connect again."""
         self._break(a, b)
         self._want(a, b)
+        self.resets(a, b)
 
     # Transport of messages.
 
-    def _way(self, source: int, target: int) -> _Way:
+    def _way(self, source: int, target: int) -> Route:
         chance = self.world.chance(f"net/{source}>{target}")
         name = source * LINK + target
-        return _Way(source, target, name, self._link(source, target), chance)
+        return Route(source, target, name, self._link(source, target), chance)
 
     def _link(self, a: int, b: int) -> _Link:
         return self._links[(a, b) if a < b else (b, a)]
 
     def _forward(
-        self, way: _Way, packet: _Packet, *, early: bool = False, has_left: bool = False
+        self, way: Route, packet: _Packet, *, early: bool = False, has_left: bool = False
     ) -> None:
         if way.losses:
             self.world.note(DROP, NET, way.name, packet.number, "half-open")
@@ -250,7 +275,7 @@ class Network:
             way.last_us = arrival
         self.world.at(arrival, partial(self._arrive, way, packet))
 
-    def _drain(self, way: _Way) -> None:
+    def _drain(self, way: Route) -> None:
         """Send the first message of the queue; it leaves after the time that its size takes."""
         if way.is_draining or not way.queue:
             return
@@ -267,7 +292,7 @@ class Network:
         rate = max(1, min(way.rates, default=1_000_000))
         self.world.after_us(first.size * 1_000_000 // rate, leave)
 
-    def _arrive(self, way: _Way, packet: _Packet) -> None:
+    def _arrive(self, way: Route, packet: _Packet) -> None:
         epoch, number, data, _ = packet
         if epoch != way.link.epoch:
             self.world.note(DROP, NET, way.name, number, "old connection")
@@ -279,7 +304,7 @@ class Network:
             self.world.tell(RECV, NET, way.name, number)
         self._ports[way.target].arrived(way.source, data)
 
-    def _send_noisily(self, way: _Way, packet: _Packet, noise: Noise) -> None:
+    def _send_noisily(self, way: Route, packet: _Packet, noise: Noise) -> None:
         chance = way.chance
         if chance.random() * 100 < noise.drop:
             self.world.note(DROP, NET, way.name, packet.number, "noise")

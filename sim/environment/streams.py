@@ -1,4 +1,4 @@
-"""Byte streams between clients and members, and the reactor's sockets made from them.
+"""Byte streams to members, and the reactor's sockets made from them.
 
 They behave like TCP. Each direction keeps the order of bytes; data may be accepted in part, arrive
 late and in pieces, and be read in part. A connection goes to the member that listens under a name
@@ -22,7 +22,7 @@ import trio
 from attrs import define, field
 from trio.lowlevel import Abort, RaiseCancelT, Task, current_task, reschedule, wait_task_rescheduled
 
-from net.transport.listen import PeerInfo
+from net.transport.listen import PeerInfo, Role
 from net.transport.reactor import Reactor
 from net.transport.sockets import READ, WRITE
 from sim.environment.world import NET, Kind, MemberClock, World
@@ -61,6 +61,7 @@ class Way:
     splits: float = 0.0
     """Probability that data is accepted, delivered or read in pieces."""
     holds: int = 0
+    window_bytes: int = field(default=WINDOW_BYTES, kw_only=True)
     _free_us: int = 0
     _held: list[Call] = field(factory=list[Call])
 
@@ -110,15 +111,15 @@ class End:
 
     def room(self) -> int:
         """Return how many bytes `send` would accept."""
-        return WINDOW_BYTES - self.unread_bytes
+        return self._way.window_bytes - self.unread_bytes
 
     def send(self, data: bytes | memoryview) -> int:
         """Send what fits, and return its size. Raises ConnectionResetError."""
         self._check()
-        size = min(len(data), WINDOW_BYTES - self.unread_bytes)
+        way = self._way
+        size = min(len(data), way.window_bytes - self.unread_bytes)
         if size <= 0:
             return 0
-        way = self._way
         if way.splits and size > 1 and way.chance.random() < way.splits:
             size = way.chance.randint(1, size)
         self.unread_bytes += size
@@ -146,7 +147,7 @@ class End:
         data = bytes(inbox[:size])
         del inbox[:size]
         other = self.other
-        was_full = other.unread_bytes >= WINDOW_BYTES
+        was_full = other.unread_bytes >= way.window_bytes
         other.unread_bytes -= size
         if was_full:
             other.changed()
@@ -195,11 +196,11 @@ class End:
 
     def arrive(self, piece: bytes) -> None:
         """Accept bytes. A closed end answers with a reset, unless its machine is off."""
+        self._tell(piece, is_read=not self.is_gone and self.error is None)
         if self.is_gone:
             if not self._is_off():
                 self._way.carry(partial(self.other.reset, self._farewell))
         elif self.error is None:
-            self._way.world.note(BYTES, NET, len(piece), crc32(piece))
             self.inbox += piece
             self.changed()
 
@@ -215,6 +216,10 @@ class End:
             self.error = reason
             self.inbox.clear()
             self.changed()
+
+    def _tell(self, piece: bytes, *, is_read: bool) -> None:
+        if is_read:
+            self._way.world.note(BYTES, NET, len(piece), crc32(piece))
 
     def _check(self) -> None:
         if self.error is not None or self.is_gone:
@@ -339,18 +344,26 @@ class StreamSockets:
         """
         if not self.is_listening or self.is_dead:
             return False
-        self._handle += 1
-        link = StreamLink(self, end, self._handle, PeerInfo(address, common_name=common_name))
-        self._links[link.handle] = link
-        self._touched[link.handle] = None
-        self._new.append(link)
-        self.rouse()
+        self.queue(end, PeerInfo(address, common_name=common_name))
         return True
 
+    def queue(self, end: End, info: PeerInfo) -> None:
+        """Let the reactor accept a connection."""
+        self._new.append(self.adopt(end, info))
+        self.rouse()
+
+    def adopt(self, end: End, info: PeerInfo) -> StreamLink:
+        """Poll a connection from now on."""
+        self._handle += 1
+        link = self._links[self._handle] = StreamLink(self, end, self._handle, info)
+        self._touched[link.handle] = None
+        return link
+
     def lose_all(self, reason: str) -> None:
-        """Break all connections, as a middlebox might."""
+        """Break all connections of clients, as a middlebox might."""
         for link in list(self._links.values()):
-            cut(link.end, reason)
+            if link.peer.role is not Role.PEER:
+                cut(link.end, reason)
 
     def power_off(self, is_off: Callable[[], bool]) -> None:
         """End the member abruptly. Peers get a reset, unless the machine is off too."""

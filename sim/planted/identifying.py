@@ -28,7 +28,7 @@ from sim.histories.ops import Put
 from sim.plans.plan import Item, Plan
 from sim.planted.bug import Catalogue, ask, fault, script
 from sim.runs.schedules import SCHEDULES
-from sim.tier_1.greetings import Papers
+from sim.tier_1.papers import Papers
 
 IDENTIFYING = Catalogue()
 

@@ -12,6 +12,7 @@ from attrs import evolve
 from net.event_loop.founding import founding_payloads
 from sim.consensus.engines import founders
 from sim.environment.network import Network
+from sim.environment.wires import Wires
 from sim.fault_injection.cluster import Files
 from sim.plans.plan import Options
 from sim.tier_1.disk import Copied
@@ -24,6 +25,7 @@ class Directories1:
     members: list[Member]
     options: Options
     network: Network
+    wires: Wires
     files: Files | None = None
     clones: dict[int, Member]
 
@@ -70,18 +72,10 @@ class Directories1:
     def clone(self, member: int, *, on: bool) -> None:
         """Replace a running member by a machine with an empty disk, or undo that."""
         machine = self.members[member]
-        if on:
-            machine.pause(on=True)
-            self.network.detach(member)
-            for peer in range(len(self.members)):
-                if peer != member:
-                    machine.link_down(peer)
-            if member not in self.clones:
-                self.clones[member] = self.another(member)
-                self.found(self.clones[member])
-            self.clones[member].start()
-        else:
-            self.clones[member].crash("all", "clone")
-            machine.pause(on=False)
-            if machine.is_up:
-                self.network.attach(member, machine)
+        if member not in self.clones:
+            self.clones[member] = self.another(member)
+            self.found(self.clones[member])
+        clone = self.clones[member]
+        machine.pause(on=on)
+        clone.start() if on else clone.crash("all", "clone")
+        self.wires.move(member, clone if on else machine)

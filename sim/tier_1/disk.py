@@ -18,8 +18,8 @@ from net.raft import replicator as raft
 from net.raft.replicator import Entry
 from net.store.store import Store
 from sim.environment.platter import Survival
-from sim.tier_1.greetings import Papers
 from sim.tier_1.models import JournalModel, LogImage, Rows, StoreModel
+from sim.tier_1.papers import Papers
 from sim.tier_1.ports import Installer
 
 

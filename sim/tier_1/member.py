@@ -55,9 +55,12 @@ from net.journal import Journal
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.peers.greeter import Greeter
+from net.peers.hello import SNAPSHOT as SNAPSHOT_CHANNEL, Contact
 from net.raft import replicator as raft
 from net.raft.local import LocalEngine
 from net.store.store import Store
+from net.transport.listen import PeerInfo
+from server.process.peering import LogRoster
 from sim.audit.members import OBSERVED, one_by_one
 from sim.audit.offers import Offers
 from sim.client_wire.words import raw, request
@@ -67,6 +70,8 @@ from sim.consensus.raft_checker import RaftChecker
 from sim.environment.alarm import NEVER_US, Alarm
 from sim.environment.network import Network
 from sim.environment.platter import Survival
+from sim.environment.streams import End
+from sim.environment.wires import STREAM
 from sim.environment.world import CRASH, INSTALL, ROLE, SNAPSHOT, START, TURN, MemberClock, World
 from sim.fault_injection import cluster
 from sim.histories.history import WatchSpec
@@ -74,8 +79,9 @@ from sim.histories.ops import Admin, Auth, KeepAlive, Unknown
 from sim.plans.plan import Options
 from sim.tier_1.clients import Asking, Watching
 from sim.tier_1.disk import MachineDisk, StagedRows
-from sim.tier_1.greetings import greeter_of
+from sim.tier_1.links import Links1, contacts_of
 from sim.tier_1.models import DiskError, EndedError, Rows
+from sim.tier_1.papers import greeter_of
 from sim.tier_1.ports import NoAdministration, Surroundings
 from sim.tier_1.words import change_of_users, told
 
@@ -91,6 +97,10 @@ JOB_TIMES_MAX = 50
 """A job of a helper thread takes between `JOB_US` and this many times that."""
 IDLE_MS = 900
 """Less than the largest step that the lease clock accepts."""
+PARCEL_BYTES_MAX = 64 << 10
+"""A snapshot travels as one message of its own size, up to this."""
+_CHANNELS = ("", "question", "answer")
+_PARCEL, _STAGED = bytes([STREAM.index("snapshot")]), bytes([STREAM.index("taken")])
 
 
 class Member:
@@ -134,6 +144,11 @@ class Member:
         start."""
         self.driver: Driver
         self.greeter: Greeter
+        self._links: Links1 | None = None
+        """The connections of a life with a Raft engine. The network links the perfect log."""
+        self._told_by: Sequence[Contact] = ()
+        """The members that told it to join again."""
+        self._has_power = True
         self._services: Services
         self._credentials: Credentials
         self._inbox: list[DriverInput] = []
@@ -152,7 +167,7 @@ class Member:
         self.surroundings.entered(-1)
         options, disk = self.options, self.disk
         rows = disk.open()
-        self.is_up = True
+        self.is_up = self._has_power = True
         state, dead = rows.state()
         origin = self.chance.getrandbits(62) + 1
         config = node_config(options, self.id, origin)
@@ -196,15 +211,37 @@ class Member:
         self._alarm.stop()
         self.world.note(START, self.number, self.life, node.state.applied_index)
         self.surroundings.began(self.number, self.driver)
-        self.network.attach(self.number, self)
+        if options.is_raft:
+            self._links = self._connect()
+        else:
+            self.network.attach(self.number, self)
         self._wake(0)
+
+    def _connect(self) -> Links1:
+        first = contacts_of(range(1, self.options.members + 1))
+        if self.id not in first:
+            first = contacts_of(self.truth.members)  # The answer to its request to join.
+        first |= {each.id: each for each in self._told_by}
+        return Links1(
+            self.surroundings.wires,
+            self.number,
+            LogRoster(self.driver, first),
+            self.greeter,
+            arrivals=_Arrivals(self),
+            bits=self.world.chance(f"mesh/{self.number}").getrandbits,
+            wake=self._rouse,
+        )
 
     def crash(self, survival: Survival, how: str) -> None:
         """End the current life. Its connections are closed first."""
         if not self.is_up:
             return
         self.is_up = False
-        self.network.detach(self.number)
+        self._has_power = survival == "all"
+        if self._links is None:
+            self.network.detach(self.number)
+        else:
+            self._links.end(self.is_off)
         self.ledger.engines.pop(self.id, None)
         self.world.note(CRASH, self.number, how)
         for asking in self._asked:
@@ -216,13 +253,14 @@ class Member:
         self._inbox.clear()
         self.disk.crash(survival, self.chance)
 
-    def _begin_again(self, life: int, _: object) -> None:
+    def _begin_again(self, life: int, told_by: Sequence[Contact]) -> None:
         """Delete the data directory, which no longer counts, and join the cluster again."""
 
         def join() -> None:
             if self.life == life and self.is_up:
                 self.crash("all", "begins again")
                 self.disk.wipe()
+                self._told_by = told_by
                 self.start()
 
         self.world.after_us(1, join)
@@ -288,6 +326,9 @@ class Member:
     def give(self, given: DriverInput) -> None:
         """Process an input in the next turn."""
         self._inbox.append(given)
+        self._rouse()
+
+    def _rouse(self) -> None:
         due_us = self.world.now_us + self._turn_us
         if due_us < self._alarm.due_us:
             self._alarm.set(due_us)
@@ -318,13 +359,20 @@ class Member:
             self.surroundings.failed(self.number, str(error))
 
     def _take_turn(self) -> None:
+        alarm, mono_us, links = self._alarm, self.clock.monotonic_us(), self._links
+        if links is not None:
+            links.receive(mono_us // 1000)
+            alarm.stop()  # This turn takes what has arrived.
         inputs, self._inbox = self._inbox, []
-        alarm, mono_us = self._alarm, self.clock.monotonic_us()
         io = self.driver.turn(mono_us // 1000, inputs)
-        if self.driver.engine.is_contradicted:
-            self.greeter.forgotten(())
         self._carry_out(io)
-        left_us = io.next_deadline_ms * 1000 - mono_us
+        due_ms = io.next_deadline_ms
+        if links is not None:
+            if self.driver.engine.is_contradicted:
+                links.mesh.contradicted()
+            links.flush()
+            due_ms = min(due_ms, links.due_ms)
+        left_us = due_ms * 1000 - mono_us
         if io.busy:
             self._wake(self._turn_us)
         elif (due_us := self.clock.world_after_us(left_us)) < alarm.due_us:
@@ -369,13 +417,17 @@ class Member:
         faultpoint("answer.after")
 
     def _send(self, messages: Sequence[PeerMessage]) -> None:
-        number, me = self.number, self.id
+        number, me, links = self.number, self.id, self._links
         for peer, channel, data in messages:
             faultpoint("send.before")
-            what = self._kind_of(data) if channel == 0 else "question" if channel == 1 else "answer"
-            self.network.leaving(number, peer, what, data)
-            message = new(PeerMessage, (me, channel, data))
-            self.network.send(number, peer - 1, message, size=len(data), what=what)
+            if links is not None:
+                links.mesh.send(peer, channel, data)
+                links.flush()
+            else:
+                what = _CHANNELS[channel] or self._kind_of(data)
+                self.network.leaving(number, peer, what, data)
+                message = new(PeerMessage, (me, channel, data))
+                self.network.send(number, peer - 1, message, size=len(data), what=what)
             faultpoint("send.after")
 
     def _note(self) -> None:
@@ -461,6 +513,19 @@ class Member:
 
     # The network's interface.
 
+    def is_off(self) -> bool:
+        """Whether the machine is without power, so that not even its kernel responds."""
+        return not self._has_power
+
+    def is_listening(self) -> bool:
+        """Whether a process has the peer port open."""
+        return self.is_up
+
+    def accept(self, end: End, info: PeerInfo) -> None:
+        """Queue another member's connection for the next turn."""
+        assert self._links is not None, "only members with a Raft engine dial"
+        self._links.accept(end, info)
+
     def link_up(self, peer: int) -> None:
         """Tell the driver that a connection to a peer is established."""
         self.give(PeerUp(peer + 1))
@@ -492,8 +557,18 @@ class Member:
 
     def _copied(self, peer: int, rows: Rows) -> None:
         """Send a copy of the store, which is as old as the copying took."""
-        self.network.send(self.number, peer - 1, rows, size=rows.size_bytes, what="snapshot")
+        if self._links is None:
+            self.network.send(self.number, peer - 1, rows, size=rows.size_bytes, what="snapshot")
+        else:
+            parcels = self.surroundings.parcels
+            named = _PARCEL + len(parcels).to_bytes(4, "big")
+            parcels.append(rows)
+            self._post(self._links, peer, named.ljust(min(rows.size_bytes, PARCEL_BYTES_MAX)))
         faultpoint("snapshot.after")
+
+    def _post(self, links: Links1, peer: int, body: bytes) -> None:
+        links.mesh.send(peer, SNAPSHOT_CHANNEL, body)
+        links.flush()
 
     def _stage(self, peer: int, rows: Rows) -> None:
         """Write a received snapshot durably, as a generation that nothing refers to yet."""
@@ -503,7 +578,10 @@ class Member:
             self._later(self._job_us(), partial(arrived, generation))
 
         def arrived(generation: int) -> None:
-            self.network.send(self.number, peer, True, size=16, what="staged")
+            if self._links is None:
+                self.network.send(self.number, peer, True, size=16, what="staged")
+            else:
+                self._post(self._links, peer + 1, _STAGED)
             self.give(SnapshotArrived(peer + 1, StagedRows(self.disk, rows, generation, self)))
 
         self._later(self._job_us(), written)
@@ -592,3 +670,36 @@ class Member:
                 watching.lose("the network is cut")
                 self.give(WatchClosed(watching.stream))
             self._streams.clear()
+
+
+class _Arrivals:
+    """Passes the events of the mesh to a member, whose methods name peers by number, not by id."""
+
+    def __init__(self, member: Member) -> None:
+        self._member = member
+
+    def link_up(self, peer: int) -> None:
+        self._member.link_up(peer - 1)
+
+    def link_down(self, peer: int) -> None:
+        self._member.link_down(peer - 1)
+
+    def arrived(self, peer: int, channel: int, body: bytes) -> None:
+        member = self._member
+        if channel != SNAPSHOT_CHANNEL:
+            member.give(new(PeerMessage, (peer, channel, body)))
+        elif body == _STAGED:
+            member.arrived(peer - 1, True)
+        else:
+            parcels, place = member.surroundings.parcels, int.from_bytes(body[1:5], "big")
+            rows, parcels[place] = parcels[place], None
+            member.arrived(peer - 1, rows)
+
+    def measured(self, peer: int, round_trip_us: int) -> None:
+        """Tier 1 has no metrics."""
+
+    def unreached(self, peer: int) -> None:
+        """Tier 1 has no metrics."""
+
+    def removed(self, by: int) -> None:
+        """A removed member runs on until its machine is turned off, which is the harder case."""

@@ -11,6 +11,7 @@ from core.mvcc.state import State
 from net.etcd.calls import Call
 from net.event_loop.driver import Driver
 from sim.audit.members import Audit
+from sim.environment.wires import Wires
 from sim.environment.world import World
 from sim.histories.history import WatchSpec
 from sim.histories.ops import Op
@@ -53,6 +54,10 @@ class Surroundings(Protocol):
     """The cluster, as its members use it. Members are identified by number."""
 
     audit: Audit
+    wires: Wires
+    parcels: list[Rows | None]
+    """The snapshots that were sent over connections, until they arrive. A message names one by its
+    place."""
 
     def entered(self, number: int) -> None:
         """Code of this member runs from now on, and can be ended at faultpoints; -1: of none."""

@@ -24,11 +24,13 @@ from net.event_loop.driver import Driver
 from net.raft.replicator import Configuration, Entry
 from sim.audit.durability import Platter
 from sim.audit.members import Audit
+from sim.consensus.engines import kind_of
 from sim.consensus.ledger import Ledger
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.machines import Machines
-from sim.environment.network import Network, Port
+from sim.environment.network import Network
 from sim.environment.platter import Survival
+from sim.environment.wires import Wires
 from sim.environment.world import APPLY, World
 from sim.fault_injection.budget import Budget
 from sim.histories.history import Logged, Seen, WatchSpec
@@ -37,9 +39,8 @@ from sim.histories.ops import NO_CONNECTION, Admin, AdminDone, Failed, Op, Resul
 from sim.plans.plan import Options
 from sim.tier_1.clients import Asking, Watching
 from sim.tier_1.directories import Directories1
-from sim.tier_1.greetings import greet
 from sim.tier_1.member import Member
-from sim.tier_1.models import EndedError
+from sim.tier_1.models import EndedError, Rows
 
 SHORT_TTL_S = 10
 """A lease with at most this TTL must expire before the run ends, because clients have stopped
@@ -86,9 +87,12 @@ class Tier1Cluster(Directories1):
         self.truth = RaftChecker(world, self._holds, self.provision.changed)
         self.audit = Audit(self.truth)
         self.network.leaving = self.audit.sent
+        self.wires = Wires(self.network, kind_of(options))
+        self.parcels: list[Rows | None] = []
         self.another = self._machine
         self.clones: dict[int, Member] = {}
         self.members = [self._machine(number) for number in range(count)]
+        self.wires.hosts.update(enumerate(self.members))
         self.budget = Budget(
             self.truth,
             self.provision,
@@ -110,7 +114,6 @@ class Tier1Cluster(Directories1):
         if options.engine == "perfect":
             self.ledger.begin()
         elif options.is_raft:
-            self.network.greets = _greet
             for machine in self.members[: options.members]:
                 self.found(machine)
 
@@ -470,13 +473,6 @@ class Tier1Cluster(Directories1):
         if a in self.ledger.stopped or b in self.ledger.stopped:
             return False
         return self.network.is_free(a - 1, b - 1)
-
-
-def _greet(one: Port, other: Port) -> bool:
-    """Whether two members accept each other. A stopped one does not respond."""
-    assert isinstance(one, Member), "only members are connected"
-    assert isinstance(other, Member), "only members are connected"
-    return not (one.holds or other.holds) and greet(one.greeter, other.greeter)
 
 
 def _take_apart(machine: Member) -> None:

@@ -29,6 +29,7 @@ from sim.client_wire.words import MAINTENANCE
 from sim.consensus.engines import founders, node_config
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.vfs import SimVfs
+from sim.environment.wires import Wires
 from sim.plans.plan import Options
 from sim.tier_2.log import CommonLog
 from sim.tier_2.machine import Machine
@@ -67,6 +68,7 @@ class Directories2:
     truth: RaftChecker
     log: CommonLog
     endpoint: WireEndpoint
+    wires: Wires
     faults: list[str]
     clones: dict[int, Machine]
     holders: dict[int, int]
@@ -118,19 +120,12 @@ class Directories2:
     def clone(self, member: int, *, on: bool) -> None:
         """Replace a running member by a machine with an empty disk, or undo that."""
         machine = self.machines[member]
-        links = None if machine.ground is None else machine.ground.reached
-        if on:
-            machine.pause(on=True)
-            if links is not None:
-                links.detach()
-            if member not in self.clones:
-                self.clones[member] = self.another(member)
-            self.clones[member].start()
-        else:
-            self.clones[member].end("all")
-            machine.pause(on=False)
-            if links is not None and machine.serves:
-                links.attach()
+        if member not in self.clones:
+            self.clones[member] = self.another(member)
+        clone = self.clones[member]
+        machine.pause(on=on)
+        clone.start() if on else clone.end("all")
+        self.wires.move(member, clone if on else machine)
 
     def recognise(self, machine: Machine, opened: Opened) -> None:
         """Check whether a member may begin to serve, and whether its log is the reference."""

@@ -25,6 +25,7 @@ from net.journal.scan import segment_path
 from net.observe.telemetry import INFO, Logger, Sink
 from net.raft.replicator import Entry, Replicator
 from net.transport.boundary import LOG_LINE
+from net.transport.listen import PeerInfo
 from server.configuration.config import Config
 from server.process.member import EXIT_OK, run_member
 from server.process.platform import Running
@@ -33,8 +34,9 @@ from sim.consensus.perfect_messages import kind_of
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.network import Network
 from sim.environment.platter import Survival
-from sim.environment.streams import StreamSockets
+from sim.environment.streams import End, StreamSockets
 from sim.environment.vfs import SimVfs
+from sim.environment.wires import Wires
 from sim.environment.world import CRASH, START, TURN, MemberClock, World
 from sim.tier_2.platform import DATA, SimPlatform, Traits
 
@@ -95,6 +97,7 @@ class Machine:
     kind_of: Callable[[bytes], str] = kind_of
     holders: Mapping[int, int] = field(factory=dict[int, int], kw_only=True)
     """Whose certificate each member has, if it is not its own. Both are ids."""
+    wires: Wires | None = field(default=None, kw_only=True)
     lives: int = 0
     rests: int = 0
     ground: SimPlatform | None = None
@@ -144,6 +147,15 @@ class Machine:
         """Whether the machine is without power, so that not even its kernel responds."""
         return not self.has_power
 
+    def is_listening(self) -> bool:
+        """Whether a process has the peer port open."""
+        return self.ground is not None and self.ground.sockets.is_listening
+
+    def accept(self, end: End, info: PeerInfo) -> None:
+        """Queue another member's connection for the process that listens."""
+        assert self.ground is not None, "no life is under way"
+        self.ground.sockets.queue(end, info)
+
     @property
     def is_lost(self) -> bool:
         """Whether its disk was damaged and the member refuses to serve because of that."""
@@ -181,8 +193,8 @@ class Machine:
         self.ground.is_dead = True
         self.disk.power_off()
         self.has_power = survival == "all"
-        if self.ground.reached is not None:
-            self.ground.reached.close()
+        if self.ground.levers is not None:
+            self.ground.levers.peers.close()
         self.surroundings.fell(self)
         self.ground.sockets.power_off(self.is_off)
         self._scope.cancel()
@@ -346,6 +358,7 @@ class Machine:
             self.number, self.world, self, self.traits, self.disk, vfs, self.clock, self._sockets(),
             chance, self.surroundings.woken, self.engine_maker, self.network,
             self.founders, self.kind_of, holders=self.holders, renew=self._sockets,
+            wires=self.wires,
             keyring=self.traits.keys.keyring(self.world, f"{self.number}/{self.lives}"),
         )  # fmt: skip
         self.ground.pause(on=self.holds > 0)

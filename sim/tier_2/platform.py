@@ -25,14 +25,17 @@ from net.etcd.maintenance import Maintenance
 from net.event_loop.store_buffer import Pace
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
-from net.peers.hello import Contact
+from net.peers.peers import MemberPeers
 from net.store.batch import Identity
+from net.transport.application import Codec
 from net.transport.boundary import NO_BOUNDARY, Boundary
+from net.transport.listen import PeerInfo
 from server.configuration.arguments import read_arguments
+from server.configuration.clustering import PeerMember
 from server.configuration.config import Config, configure
 from server.configuration.encryption import Encryption
 from server.configuration.settings import ALL_FLAGS, gather
-from server.process import member, recover
+from server.process import member, peering, recover
 from server.process.platform import Running
 from server.process.recover import Directory, Engine, Opened, open_member
 from sim.client_wire.words import numbered
@@ -40,15 +43,15 @@ from sim.consensus.engines import LEARNERS_MAX
 from sim.consensus.perfect_messages import kind_of
 from sim.environment.disk import SimDisk
 from sim.environment.network import Network
-from sim.environment.streams import StreamSockets
+from sim.environment.streams import End, StreamSockets
 from sim.environment.swapping import swapped
 from sim.environment.vfs import SimVfs
+from sim.environment.wires import WireDialler, Wires
 from sim.environment.world import MemberClock, World
 from sim.fault_injection import cluster
 from sim.plans.plan import Options
-from sim.tier_2.greetings import Greetings
 from sim.tier_2.keys import RELOAD_MS, SimKeys
-from sim.tier_2.peers import SimPeers
+from sim.tier_2.peers import Levers, SimPeers
 
 T = TypeVar("T")
 
@@ -238,6 +241,9 @@ class SimPlatform:
     renew: Callable[[], StreamSockets] | None = field(default=None, kw_only=True)
     """Creates new sockets for a member that joins again with an empty directory."""
     keyring: Keyring | None = field(default=None, kw_only=True)
+    wires: Wires | None = field(default=None, kw_only=True)
+    """The connections of members with a Raft engine."""
+    levers: Levers | None = field(default=None, init=False)
     _directory: Directory | None = field(default=None, init=False)
     reached: SimPeers | None = None
     is_dead: bool = False
@@ -293,17 +299,18 @@ class SimPlatform:
 
     def peers(
         self, config: Config, opened: Opened, maintenance: Maintenance, log: Logger
-    ) -> SimPeers | None:
+    ) -> MemberPeers | None:
+        if self.wires is not None:
+            listed = tuple(PeerMember(each.name, tuple(each.peer_urls)) for each in self.founders)
+            peers = peering.peers_over(
+                WireDialler(self.wires, self.number, self._adopt),
+                evolve(config, initial_cluster=listed), opened, maintenance, log,
+                where=self.directory(config), bits=self.bits, clock_us=self.now_us,
+            )  # fmt: skip
+            self.levers = Levers(self.number, self.world, peers, self.sockets.wake)
+            return peers
         if self.network is None:
             return None
-        greetings = None
-        if self.founders:
-            joined = () if config.joined is None else config.joined.members
-            contacts = {
-                each.id: Contact(each.id, each.name, tuple(each.peer_urls))
-                for each in joined or self.founders
-            }
-            greetings = Greetings.of(opened, contacts, self.holders, log, self.bits)
         self.reached = SimPeers(
             self.number,
             self.network,
@@ -314,9 +321,14 @@ class SimPlatform:
             directory=DATA,
             vfs=self.directory(config).vfs,
             kind=self.kind_of,
-            greetings=greetings,
         )
+        self.levers = self.reached.levers
         return self.reached
+
+    def _adopt(self, end: End, info: PeerInfo, codec: Codec) -> None:
+        reactor = self.sockets.reactor
+        assert reactor is not None, "a member dials before its first turn"
+        reactor.adopt(self.sockets.adopt(end, info), codec)
 
     def helpers(
         self, sync: Callable[[], object], wake: Callable[[], None]
@@ -404,8 +416,8 @@ class SimPlatform:
 
 @contextmanager
 def members_by_number() -> Generator[None]:
-    """Give a joining member the id in its peer URL, instead of a hash."""
-    with swapped(member, "member_id", numbered):
+    """Give each member the id in its peer URL, instead of a hash."""
+    with swapped(member, "member_id", numbered), swapped(peering, "member_id", numbered):
         yield
 
 

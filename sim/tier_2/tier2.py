@@ -39,6 +39,7 @@ from sim.environment.network import Network
 from sim.environment.platter import Survival
 from sim.environment.streams import End, StreamSockets, Way, pair
 from sim.environment.vfs import deterministic_sqlite
+from sim.environment.wires import Wires
 from sim.environment.world import Kind, MemberClock, World
 from sim.fault_injection.budget import Budget
 from sim.histories.history import Logged, Seen, WatchSpec
@@ -52,7 +53,7 @@ from sim.tier_2.keys import SimKeys
 from sim.tier_2.log import CommonLog, contradiction
 from sim.tier_2.machine import Machine
 from sim.tier_2.moments import Moments
-from sim.tier_2.peers import SimPeers
+from sim.tier_2.peers import Levers
 from sim.tier_2.platform import Traits, collecting_nothing, configured, members_by_number
 from sim.tier_2.tables import tables_in_backup, tables_of
 
@@ -101,9 +102,11 @@ class Tier2Cluster(Disks, Directories2):
             wake=lambda member: self._nudge(member - MEMBER_ID),
         )
         self.another = self._machine
-        self.holders: dict[int, int] = {}
+        self.wires = Wires(self.network, kind_of(options), splits=SPLITS)
+        self.holders = self.wires.holders
         self.clones: dict[int, Machine] = {}
         self.machines = [self._machine(number) for number in range(count)]
+        self.wires.hosts.update(enumerate(self.machines))
         self.budget = Budget(
             self.truth,
             self.provision,
@@ -121,11 +124,8 @@ class Tier2Cluster(Disks, Directories2):
         """The machine whose code runs."""
         self._nursery: trio.Nursery | None = None
         self._unborn: list[Callable[[], Awaitable[None]]] = []
-        self._out: dict[int, Way] = {}
-        self._back: dict[int, Way] = {}
-        for number in range(count):
-            self._out[number] = self._way(f"client>{number}")
-            self._back[number] = self._way(f"{number}>client")
+        self._out = [self._way(f"client>{number}") for number in range(count)]
+        self._back = [self._way(f"{number}>client") for number in range(count)]
 
     @property
     def size(self) -> int:
@@ -455,9 +455,9 @@ class Tier2Cluster(Disks, Directories2):
         if reached is not None:
             reached.nudge()
 
-    def _reached(self, member: int) -> SimPeers | None:
+    def _reached(self, member: int) -> Levers | None:
         machine = self.machines[member]
-        return machine.ground.reached if machine.ground is not None and machine.serves else None
+        return machine.ground.levers if machine.ground is not None and machine.serves else None
 
     def _holds(self, member_id: int, entry: Entry) -> bool:
         return self.machines[member_id - MEMBER_ID].partner.has_durably(entry)
@@ -507,6 +507,7 @@ class Tier2Cluster(Disks, Directories2):
             founders(options.members) if options.is_raft else (),
             kind_of(options),
             holders=self.holders,
+            wires=self.wires if options.is_raft else None,
         )
 
     def _engine(self, member_id: int, bounds: LogBounds, journal: Journal) -> Replicator:

@@ -1,11 +1,7 @@
-"""The handshake between whole members, and the decision whom a member accepts.
+"""Names of release 0.1.1 that the simulator no longer uses, kept for programs that import them.
 
-The shipped `net.peers.mesh` decides; the simulated network establishes connections by itself. Both
-ends send a HELLO. The member with the higher id begins. If it does not know the other one, that one
-begins a while later. A link is up for a member once it has accepted the other end, as in
-production; earlier messages are dropped.
-
-    the network connects  ->  HELLO there  ->  HELLO or REFUSE back  ->  up, or again after a while
+They let a program play a greeting without connections. Simulated members run the shipped mesh over
+`sim.environment.wires`. `core.old_paths` leads here.
 """
 
 from collections.abc import Callable, Mapping
@@ -13,9 +9,11 @@ from typing import cast
 
 from attrs import define, field
 
+from core.cluster.incarnations import Verdict
 from core.model.codec import NEWEST_KIND
 from net.observe.telemetry import Logger
 from net.peers.connection import PeerConnection
+from net.peers.greeter import Greeter
 from net.peers.hello import (
     HELLO,
     REFUSE,
@@ -32,6 +30,14 @@ from net.transport.listen import PeerInfo
 from server.process.peering import LogRoster
 from server.process.recover import Opened
 from sim.client_wire.words import peer_url
+
+
+def greet(one: Greeter, other: Greeter) -> bool:
+    """Whether two members accept each other's data directories."""
+    return all(
+        judge.judge(judged.member_id, judged.claim(judge.member_id)) is Verdict.COUNTS
+        for judge, judged in ((one, other), (other, one))
+    )
 
 
 @define
