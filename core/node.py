@@ -69,7 +69,6 @@ from core.model.operations import (
     LeaseTimeToLive,
     MembersChange,
     Put,
-    Query,
     Range,
     RangeStream,
     Recheck,
@@ -85,10 +84,11 @@ from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
 from core.mvcc.weight import is_light
 from core.requests.admission import Admission, change_refusal, is_harmless, needs_no_look
-from core.requests.leader_requests import ForwardedRequests
+from core.requests.leader_requests import ForwardedRequests, is_for_leader
 from core.requests.local_queries import answer_query, is_local
 from core.requests.long_reads import LongReads
 from core.requests.read_index import PendingReads
+from core.requests.standing_aside import Handlers, StandingAside
 from core.requests.timeouts import RequestTimeouts, TimedOut
 from core.watch.hub import WatchHub, WatchInput
 
@@ -140,9 +140,11 @@ class Node:
         self.has_room = True
         """Whether this member's disk has room. A leader without room transfers leadership."""
         self._hand_over_at_ms = 0
+        self.timed_out_sequence = 0
+        """Proposals up to this sequence number are overdue: the shell must not send them now."""
         self._steps = self._table()
 
-    def _table(self) -> dict[type, Callable[..., None]]:
+    def _table(self) -> Handlers:
         """Return the handler of each type of input."""
         return {
             QueryReceived: self.on_query,
@@ -153,6 +155,7 @@ class Node:
             inputs.ReadReady: self.on_read_ready,
             inputs.Refused: self.on_refused,
             inputs.DiskRoom: self.on_disk_room,
+            inputs.StandsAside: self.on_stands_aside,
             inputs.Lost: self.on_lost,
             inputs.ReadLost: self.on_read_lost,
             inputs.ForwardedRequestReceived: self.on_forwarded_request,
@@ -533,7 +536,7 @@ class Node:
     def on_query(self, given: QueryReceived) -> None:
         if is_local(given.query):
             self._answer(given)
-        elif self.leader and _is_for_leader(given.query):
+        elif self.leader and is_for_leader(given.query):
             self._effects.append(self._forwarded_requests.ask(given, self.leader))
         else:
             self._pending_reads.gather(given)
@@ -735,15 +738,34 @@ class Node:
         self._timeouts.mark(now_ms, asked)
         overdue = self._timeouts.overdue(now_ms)
         if overdue is not None:
+            self.timed_out_sequence = overdue.sequence
             for sequence in [each for each in self._waiting if each <= overdue.sequence]:
                 self._forget(sequence, errors.TIMED_OUT)
             for late in self._pending_reads.lose_to(overdue.round):
                 self._effects.append(Reply(late.token, errors.TIMED_OUT))
             self._effects += self._forwarded_requests.overdue(overdue.question)
         if self._timeouts.is_leaderless(now_ms):
-            for stream in [each for each in self.hub.streams if each.wants_leader]:
-                self.hub.close(stream)
-                self._effects.append(EndStream(stream, errors.NO_LEADER))
+            self._end_watches_that_want_a_leader()
+
+    def _end_watches_that_want_a_leader(self) -> None:
+        for stream in [each for each in self.hub.streams if each.wants_leader]:
+            self.hub.close(stream)
+            self._effects.append(EndStream(stream, errors.NO_LEADER))
+
+    def on_stands_aside(self, given: inputs.StandsAside) -> None:
+        """Fail all that waits for the log, now and until further notice: clients move on."""
+        self._steps = self._table()
+        if given.is_aside:
+            aside = StandingAside(self._steps, self._emit, lambda: bool(self.leader))
+            self._steps = aside.handlers()
+            for sequence in list(self._waiting):
+                self._forget(sequence, errors.TIMED_OUT)
+            for asked in self._pending_reads.lose_all():
+                self._emit(Reply(asked.token, errors.NO_LEADER))
+            self._end_watches_that_want_a_leader()
+
+    def _emit(self, effect: Effect) -> None:
+        self._effects.append(effect)
 
     # Watches.
 
@@ -770,10 +792,3 @@ class Node:
             given.stream.blocked = given.blocked
         else:
             self._long_reads.block(given.stream, given.blocked)
-
-
-def _is_for_leader(query: Query) -> bool:
-    """Whether only the leader can answer a query."""
-    if isinstance(query, AuthenticatedQuery):
-        query = query.query
-    return type(query) in (LeaseKeepAlive, LeaseTimeToLive)

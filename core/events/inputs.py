@@ -70,6 +70,12 @@ class DiskRoom(NamedTuple):
     has_room: bool
 
 
+class StandsAside(NamedTuple):
+    """This member cannot follow the log for now, though the others go on; or it can again."""
+
+    is_aside: bool
+
+
 class Lost(NamedTuple):
     """The outcome of these proposals is unknown: they may be committed, so never retry them."""
 
@@ -218,6 +224,7 @@ Input = (
     | ReadReady
     | Refused
     | DiskRoom
+    | StandsAside
     | Lost
     | ReadLost
     | ForwardedRequestReceived

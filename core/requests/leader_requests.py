@@ -10,6 +10,7 @@ from core.events.effects import ForwardToLeader, Reply
 from core.events.inputs import ChangeReceived, QueryReceived
 from core.model.answers import Answer, MembersAnswer
 from core.model.errors import LEADER_CHANGED, NO_LEADER, TIMED_OUT, TIMED_OUT_LEADER
+from core.model.operations import AuthenticatedQuery, LeaseKeepAlive, LeaseTimeToLive, Query
 
 _NO_CLIENT = object()
 
@@ -74,3 +75,10 @@ class ForwardedRequests:
         """Fail the requests up to this number: they timed out."""
         late = [number for number in self._open if number <= upto]
         return [Reply(self._open.pop(number)[0], TIMED_OUT) for number in late]
+
+
+def is_for_leader(query: Query) -> bool:
+    """Whether only the leader can answer a query."""
+    if isinstance(query, AuthenticatedQuery):
+        query = query.query
+    return type(query) in (LeaseKeepAlive, LeaseTimeToLive)

@@ -5,6 +5,8 @@
                   of the reads had arrived. Without a leader the round is not sent yet
     waiting       until that index is applied here
 
+The request timeout ends a read in either of the last two.
+
 INV-READ-FRESH: a read is answered at an index that was committed when it arrived, or later.
 """
 
@@ -34,8 +36,8 @@ class PendingReads:
         self._under_way: dict[int, list[QueryReceived]] = {}
         self._unsent: list[int] = []
         """Rounds that wait for a leader."""
-        self.waiting: deque[tuple[int, list[QueryReceived]]] = deque()
-        """Reads whose index is not applied yet, with that index."""
+        self.waiting: deque[tuple[int, list[QueryReceived], int]] = deque()
+        """Reads whose index is not applied yet, with that index and the number of their round."""
 
     def gather(self, asked: QueryReceived) -> None:
         """Add a read to the next round."""
@@ -77,7 +79,7 @@ class PendingReads:
         reads = self._under_way.pop(number, [])
         if index <= applied_index:
             return reads
-        self.waiting.append((index, reads))
+        self.waiting.append((index, reads, number))
         return []
 
     def applied(self, applied_index: int) -> Iterator[list[QueryReceived]]:
@@ -95,3 +97,16 @@ class PendingReads:
         for each in [each for each in self._under_way if each <= number]:
             self.late_count += 1
             yield from self._under_way.pop(each)
+        if late := [reads for _, reads, each in self.waiting if each <= number]:
+            self.waiting = deque(each for each in self.waiting if each[2] > number)
+            for reads in late:
+                yield from reads
+
+    def lose_all(self) -> Iterator[QueryReceived]:
+        """Remove and yield all reads."""
+        gathered, self._gathered = self._gathered, []
+        under_way, self._under_way = self._under_way, {}
+        waiting, self.waiting = self.waiting, deque()
+        self._unsent = []
+        for reads in (*(each[1] for each in waiting), *under_way.values(), gathered):
+            yield from reads

@@ -23,7 +23,6 @@ from core.model.errors import (
     INVALID_AUTH_TOKEN,
     NO_LEADER,
     NO_SPACE,
-    NOT_FOUND,
     UNAVAILABLE,
     UNIMPLEMENTED,
     Failure,
@@ -38,12 +37,13 @@ from net.etcd.calls import Call, StreamCall
 from net.etcd.cluster import Cluster
 from net.etcd.credentials import Credentials, Unapplied
 from net.etcd.encode import Encoder
+from net.etcd.health_service import HealthService
 from net.etcd.leadership import Leadership
 from net.event_loop.driver import Driver, Io, Job
 from net.event_loop.metric_updates import sizes_of
 from net.faultpoint import faultpoint
 from net.observe.telemetry import Logger
-from net.pb import doctor_pb2, health_pb2, rpc_pb2 as pb
+from net.pb import doctor_pb2, rpc_pb2 as pb
 from net.store.connection import is_real
 from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed
@@ -136,6 +136,7 @@ class Maintenance:
         """Called once when this member was removed from the cluster; it ends the member."""
         self.doctor: Callable[[DoctorRequest], None] | None = None
         self._is_removed = False
+        self._health = HealthService()
         self.auth = auth or AuthService(
             driver.node, Credentials(driver.node, log), encoder.answer, log, bits=randbits
         )
@@ -176,9 +177,9 @@ class Maintenance:
             case "Downgrade":
                 self._downgrade(call, pb.DowngradeRequest.FromString(message))
             case "Check" | "Watch":
-                _tell_health(call, health_pb2.HealthCheckRequest.FromString(message).service)
+                self._health.check(call, message)
             case "List":
-                call.reply(health_pb2.HealthListResponse(statuses=_HEALTH).SerializeToString())
+                self._health.list(call)
             case "Examine" | "CountHistory" as name:
                 if self.doctor is None:
                     call.fail(Failure(UNIMPLEMENTED, f"unknown method {name}"))
@@ -198,6 +199,7 @@ class Maintenance:
     def took_turn(self, io: Io) -> None:
         """Handle what a driver turn changed: leadership transfers, and this member's removal."""
         self.leadership.took_turn(io)
+        self._health.set_serving(self._driver.disk_delay.state.is_ready)
         node = self._driver.node
         if not self._is_removed and node.membership.is_removed(node.state):
             self.removed()
@@ -212,7 +214,8 @@ class Maintenance:
 
     @vital
     def ended(self, call: Call) -> None:
-        """Discard a snapshot whose client has disconnected."""
+        """Discard a snapshot or a health watch whose client has disconnected."""
+        self._health.ended(call)
         sending = self._sending.pop(call, None)
         if sending is not None:
             self._discard(sending)
@@ -518,20 +521,3 @@ def _downgrade_refusal(version: str) -> Failure | None:
     if len(parts) not in (2, 3) or not all(map(_VERSION_PART.fullmatch, parts)):
         return DOWNGRADE_BAD_FORMAT
     return None if [int(part) for part in parts[:2]] == DOWNGRADE_TARGET else DOWNGRADE_BAD_TARGET
-
-
-def _tell_health(call: Call, service: str) -> None:
-    """Answer a health check. Only "" (the whole member) is known; a Watch of others stays open."""
-    status = _HEALTH.get(service)
-    if isinstance(call, StreamCall):
-        call.metrics.sent += 1
-        call.connection.send(call.stream, (status or _UNKNOWN_PART).SerializeToString())
-    elif status is None:
-        call.fail(Failure(NOT_FOUND, "unknown service"))
-    else:
-        call.reply(status.SerializeToString())
-
-
-_Health = health_pb2.HealthCheckResponse
-_HEALTH = {"": _Health(status=_Health.SERVING)}
-_UNKNOWN_PART = _Health(status=_Health.SERVICE_UNKNOWN)

@@ -44,6 +44,7 @@ from net.event_loop.counting import (
     count_failed,
     count_reads,
 )
+from net.event_loop.disk_delay import DiskDelay
 from net.event_loop.driver_io import (
     RAFT,
     DriverInput as DriverInput,
@@ -111,6 +112,8 @@ class Driver:
         disk."""
         self.on_standing_aside: Callable[[], None] = lambda: None
         """Reports that the disk is full, and that the other members continue without it."""
+        self.on_disk_state: Callable[[raft.DiskState, int], None] = lambda state, waited_ms: None
+        """Reports a new state of the disk, with the age of its oldest unfinished write."""
         self.sync_here: Callable[[int], bool] = lambda _: False
         """If that is quick: syncs a batch, sends what `release` returns, and returns true."""
         self.send_now: Callable[[Io], None] = lambda _: None
@@ -119,6 +122,7 @@ class Driver:
         self.proposals = Proposals(node.config.origin, node.config.request_timeout_ms)
         self._raft_inputs: list[raft.RaftInput] = [raft.Tick()]
         self._pending_syncs = PendingSyncs()
+        self.disk_delay = DiskDelay(self._pending_syncs, node.config)
         self._apply_queue = ApplyQueue(pace)
         self._checkpoints = Checkpoints(pace)
         self._scrub_pace = ScrubPace()
@@ -297,6 +301,10 @@ class Driver:
         if (progressed := progress_of(self.engine, self.journal.last_index)) is not None:
             self._perform(self.node.step(progressed), now_ms)
         self._perform(self.node.step(Ticked(now_ms)), now_ms)
+        if self.node.timed_out_sequence > self.proposals.dropped_to:
+            self._refuse(self.proposals.drop_to(self.node.timed_out_sequence), now_ms)
+        if not self.disk_delay.is_quiet:
+            self._mind_delay(now_ms)
         if self._staged_snapshots.wanted is not None:
             self._install(self._staged_snapshots.wanted)
         if self._full.is_full:
@@ -315,8 +323,8 @@ class Driver:
         Without a leader they wait, until the request timeout.
         """
         packs = self.proposals
-        if packs.held and (late := packs.late(now_ms)):
-            self._perform(self.node.step(core_inputs.Refused(late, disk_full=False)), now_ms)
+        if packs.held:
+            self._refuse(packs.late(now_ms), now_ms)
         if packs.patience_ms and not self.engine.role.leader:
             packs.hold(now_ms)
             return
@@ -429,6 +437,29 @@ class Driver:
             return False
         self._pending_syncs.appended += 1
         return True
+
+    # A disk that does not keep up.
+
+    def _mind_delay(self, now_ms: int) -> None:
+        """Judge the disk by its unfinished writes; tell engine, core and operator."""
+        delay = self.disk_delay
+        before = delay.state
+        state = delay.look(now_ms, self.engine, self.journal.last_index)
+        self._timers.skip_no_tick()
+        if state is not before or state is not raft.DiskState.KEEPS_UP:
+            self._raft_inputs.append(state)
+        if state is before:
+            return
+        self.on_disk_state(state, delay.waited_ms)
+        if state.stands_aside != before.stands_aside:
+            if state.stands_aside:
+                self._refuse(self.proposals.drop_all(), now_ms)
+            self._perform(self.node.step(core_inputs.StandsAside(state.stands_aside)), now_ms)
+
+    def _refuse(self, sequences: list[int], now_ms: int) -> None:
+        """Tell the core of commands that were dropped before they were proposed."""
+        if sequences:
+            self._perform(self.node.step(core_inputs.Refused(sequences, disk_full=False)), now_ms)
 
     # A full disk.
 

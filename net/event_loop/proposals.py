@@ -59,6 +59,7 @@ class Proposals:
         "_since_ms",
         "_tokens",
         "changes",
+        "dropped_to",
         "held",
         "patience_ms",
         "verify",
@@ -72,6 +73,8 @@ class Proposals:
         """Commands for the next pack."""
         self.changes: list[ProposeChange] = []
         """Membership changes. Each needs a pack of its own, because the engine reads it."""
+        self.dropped_to = 0
+        """Commands up to this sequence number are never proposed again."""
         self.verify = False
         """For tests: decode this member's own packs too, and compare."""
         self.held: list[Propose] = []
@@ -107,6 +110,28 @@ class Proposals:
             self._forget(late)
         return late
 
+    def drop_to(self, sequence: int) -> list[int]:
+        """Drop the commands up to a sequence number that are in no pack; return their numbers.
+
+        Their clients have been answered, and may have written something newer since.
+        """
+        self.dropped_to = sequence
+        dropped = [each for each in self._queued() if each <= sequence]
+        if dropped:
+            self.held = [each for each in self.held if each.sequence > sequence]
+            self.waiting = [each for each in self.waiting if each.sequence > sequence]
+            self.changes = [each for each in self.changes if each.sequence > sequence]
+            self._forget(dropped)
+        return dropped
+
+    def drop_all(self) -> list[int]:
+        """Drop all commands that are in no pack, and take no pack back; return their numbers."""
+        return self.drop_to(max([self.dropped_to, *self._queued(), *self._tokens]))
+
+    def _queued(self) -> list[int]:
+        commands = [each.sequence for each in self.held + self.waiting]
+        return commands + [each.sequence for each in self.changes]
+
     def outdated(self) -> list[int]:
         """Drop the waiting membership changes, because a different leader had checked them.
 
@@ -117,7 +142,8 @@ class Proposals:
 
     def take_back(self, token: int, now_ms: int) -> bool:
         """Keep a refused pack's commands, to propose them again; false if one may not wait."""
-        own = self._own.get(self._tokens.get(token, 0)) if self.patience_ms else None
+        may_wait = self.patience_ms and token > self.dropped_to
+        own = self._own.get(self._tokens.get(token, 0)) if may_wait else None
         if own is None or not _MAY_WAIT.issuperset(type(each.command) for each in own.commands):
             return False
         del self._own[self._tokens.pop(token)]

@@ -40,6 +40,10 @@ class Timers:
         self._may_skip = self._idle_ms > TICK_MS and not is_busy
         self._last_tick_ms, self._turns = now_ms, 0
 
+    def skip_no_tick(self) -> None:
+        """Make the next tick come after `TICK_MS`, even if nothing is due. Call after `ticked`."""
+        self._may_skip = False
+
     def heed(self, next_deadline_ms: int | None, soon_ms: int | None) -> None:
         """Store the due times that the engine returned from its last step."""
         self._engine_due_ms = next_deadline_ms

@@ -42,6 +42,7 @@ from net.raft.read_index import ReadIndexClient
 from net.raft.replica import RaftConfig, Replica
 from net.raft.replicator import Configuration, Entry, LogBounds, Outcome, Persist, RaftOutput, Role
 from net.raft.rules import RaftRules
+from net.raft.stepping_down import SteppingDown
 from net.raft.votes import Votes
 
 Make = Callable[[Replica, Leader], RaftDecisions]
@@ -83,6 +84,7 @@ class RaftEngine:
         self._leader = Leader(self._replica, self._progress)
         self._follower = Follower(self._replica, self._election_timer, self._linked)
         self._votes = Votes(self._replica, self._election_timer, self._linked)
+        self._stepping_down = SteppingDown(self._replica, self._leader)
         self._replica.decisions = make(self._replica, self._leader)
         self._started = False
         self._is_alone = False
@@ -109,6 +111,12 @@ class RaftEngine:
     def durable_index(self) -> int:
         """Index up to which this member has the log durably."""
         return self._replica.log.durable
+
+    @property
+    def held_by_others(self) -> int:
+        """If above `durable_index`: up to where a majority without this member has the log."""
+        decisions = self._replica.decisions
+        return self._leader.held_by_followers() if decisions.is_leader else decisions.commit
 
     @property
     def members(self) -> Configuration:
@@ -258,6 +266,8 @@ class RaftEngine:
                 self._cut(min(durable, replica.applied))
             case raft.DiskRoom():
                 self._disk_room(given)
+            case raft.DiskState():
+                self._disk_state(given)
             case raft.SnapshotTaken():
                 self._cut(self._spared(given.index))
             case raft.SnapshotSent(peer, well):
@@ -472,6 +482,15 @@ class RaftEngine:
             replica.room.regain(is_free=given.is_free)
         elif replica.membership.voters != [replica.me]:
             replica.hold(replica.next_sequence)
+
+    def _disk_state(self, state: raft.DiskState) -> None:
+        """Handle news of the disk's delay: a leader that is left behind steps down."""
+        replica = self._replica
+        replica.room.set_disk(state)
+        is_in_the_way = state is raft.DiskState.LEFT_BEHIND and replica.decisions.is_leader
+        if is_in_the_way and self._stepping_down.is_due():
+            self._stepping_down.name_successor()
+            self._resign()
 
     def _refuse(self, sequence: int) -> None:
         """Handle a full disk: keep entries in memory, or refuse them in a cluster of one."""

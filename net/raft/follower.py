@@ -80,7 +80,7 @@ class Follower:
         if peer != replica.leader and replica.leader and message.term == replica.term:
             return
         room = replica.room
-        if room.is_held and not self._may_hold(message):
+        if room.is_limited and not self._may_hold(message):
             return
         is_known = replica.membership.is_known or _is_founding(message)
         matches = log.matches(message.previous, message.previous_term)
@@ -131,14 +131,15 @@ class Follower:
             self._acked = message.term, matched, replica.now_ms
 
     def _may_hold(self, message: AppendEntries) -> bool:
-        """Whether memory has room for entries that the disk refuses; if not, follow no leader.
+        """Whether memory has room for entries that wait for the disk; if not, follow no leader.
 
         The member then does not answer: a leader treats it like one that is down.
         """
         replica, room = self.replica, self.replica.room
         last_index = message.previous + len(message.entries)
         room.saw(replica.now_ms, last_index=last_index, commit=message.commit)
-        if room.is_full:
+        size_bytes = sum(len(entry.payload) for entry in message.entries)
+        if not room.takes(size_bytes, durable=replica.log.durable):
             self.elections.heard(replica.now_ms)
             replica.leader = 0
             return False

@@ -131,6 +131,13 @@ class Leader:
                 hearing.append(follower)
         return hearing
 
+    def held_by_followers(self) -> int:
+        """Return the index up to which a majority without this member has the log durably."""
+        replica, majority = self.replica, self.replica.membership.majority
+        voters = replica.membership.voters
+        held = sorted(self.follower(each).match for each in voters if each != replica.me)
+        return held[-majority] if len(held) >= majority else 0
+
     # Entries.
 
     def send(self, follower: Progress, previous: int, count: int) -> None:

@@ -59,6 +59,11 @@ class LocalEngine:
         return self._commit_index
 
     @property
+    def held_by_others(self) -> int:
+        """Always 0: there are no others."""
+        return 0
+
+    @property
     def members(self) -> Configuration:
         """This member alone, as a voter."""
         return {self._member_id: True}

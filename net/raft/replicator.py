@@ -7,6 +7,7 @@ has the same port.
 """
 
 from collections.abc import Mapping, Sequence
+from enum import Enum
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
@@ -96,6 +97,34 @@ class DiskRoom(NamedTuple):
     """Whether the disk itself has room, not just the space of the released reserve."""
 
 
+class DiskState(Enum):
+    """Whether the disk makes writes durable in time; `net.event_loop.disk_delay` decides it.
+
+    As an input it is repeated at each tick, until the disk keeps up again. A member campaigns only
+    while its disk does.
+    """
+
+    KEEPS_UP = "keeps up"
+    SLOW = "slow"
+    """A write has waited for an election timeout. No other member does better, so this serves."""
+    HUNG = "hung"
+    """As `SLOW`, but for so long that writes time out."""
+    LEFT_BEHIND = "left behind"
+    """A write has waited for an election timeout, and the other members commit without it."""
+    RECOVERING = "recovering"
+    """It was left behind within the last election timeout."""
+
+    @property
+    def stands_aside(self) -> bool:
+        """Whether the member fails requests at once, so that clients go to the others."""
+        return self in (DiskState.LEFT_BEHIND, DiskState.RECOVERING)
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the member passes readiness probes."""
+        return self in (DiskState.KEEPS_UP, DiskState.SLOW)
+
+
 @frozen
 class SnapshotTaken:
     """The store holds everything up to `index` durably: the log may be cut there."""
@@ -162,6 +191,7 @@ RaftInput = (
     | Persisted
     | PersistRefused
     | DiskRoom
+    | DiskState
     | SnapshotTaken
     | SnapshotSent
     | SnapshotReceived
@@ -275,6 +305,11 @@ class Replicator(Protocol):
     @property
     def durable_index(self) -> int:
         """Index up to which this member has the log durably; it may have applied more."""
+        ...
+
+    @property
+    def held_by_others(self) -> int:
+        """If above `durable_index`: up to where a majority without this member has the log."""
         ...
 
     @property

@@ -17,6 +17,7 @@ from net.raft.messages import (
     TimeoutNow,
 )
 from net.raft.replica import Replica
+from net.raft.replicator import DiskState
 
 
 @define
@@ -79,7 +80,8 @@ class Votes:
         replica = self.replica
         may_vote = replica.membership.may_vote(replica.me, replica.commit)
         may_write = replica.term_is_durable and not replica.room.is_held
-        return may_vote and not replica.installing and may_write
+        keeps_up = replica.room.disk is DiskState.KEEPS_UP
+        return may_vote and not replica.installing and may_write and keeps_up
 
     def on_election_timeout(self) -> None:
         """Start a PreVote round, as no leader was heard; campaign at once if alone."""

@@ -273,14 +273,16 @@ def _silence(facts: Facts, member: Member) -> Finding:
     risk = " One more failure stops the cluster." if is_last else ""
     lost = f" If it is lost for good, run {remove} and add a new one." if up > voters // 2 else ""
     problem = f"{name} cannot be reached: {member.error}.{risk}"
-    return Finding("warning", "down", problem, f"Start it, or check its log and network.{lost}")
+    return Finding(
+        "warning", "down", problem, f"Start it, or check its log, disk and network.{lost}"
+    )
 
 
 def _replication(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
     see_log = "Its log says why. Check the peer URLs, the firewall and the peer certificates."
     # A connection has two ends; the one with the lower id reports it.
     unlinked = [e.id for e in facts.reports if e.id > member.id and e.id not in vitals.linked]
-    if facts.leader and not vitals.leader:
+    if facts.leader and not vitals.leader and not vitals.is_disk_stalled:
         problem = f"{member.label} has no leader, although others have one: its clients fail."
         yield Finding("critical", "leader", problem, see_log)
     if unlinked:
@@ -308,7 +310,13 @@ def _disk(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
             f"Free {size_text(missing_bytes)} or more: snapshots and backups need room for a copy "
             "of the data.",
         )  # fmt: skip
-    if vitals.recent.syncs >= SYNCS_MIN and vitals.recent.sync_p99_ms > SYNC_MS_MAX:
+    if vitals.is_disk_stalled:
+        yield Finding(
+            "critical", "sync",
+            f"The disk of {member.label} does not complete a sync: its clients fail.",
+            "Check that disk or volume, and the kernel's log. The member resumes by itself.",
+        )  # fmt: skip
+    elif vitals.recent.syncs >= SYNCS_MIN and vitals.recent.sync_p99_ms > SYNC_MS_MAX:
         yield Finding(
             "warning", "sync",
             f"The disk of {member.label} is slow: 1 % of its syncs took over "

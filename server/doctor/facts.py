@@ -66,6 +66,8 @@ class Vitals(NamedTuple):
     backup_interval_s: int = 0
     backup_last_s: int = 0
     recent: Recent = Recent()
+    is_disk_stalled: bool = False
+    """Whether it fails readiness probes because a sync does not complete."""
 
 
 class Member(NamedTuple):

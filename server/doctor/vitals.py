@@ -82,6 +82,7 @@ class Instruments:
             has_auto_compaction=self._config.compaction is not None,
             backup_interval_s=metrics.backup_interval_s,
             backup_last_s=metrics.backup_last_success_s,
+            is_disk_stalled=bool(metrics.disk_stalled),
             recent=self.history.recent(now),
         )
 

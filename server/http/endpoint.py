@@ -47,6 +47,7 @@ RENEWALS = "/etcdserverpb.Lease/LeaseKeepAlive"
 VITALS_PATH = "/control/vitals"
 BARRIER_MS = 5_000
 """How long a health probe waits for a linearizable read."""
+DISK_ERROR = "the disk of this member does not complete a sync"
 
 
 _FOR_CLIENTS = (Role.CLIENT, Role.CLIENT_HTTP)
@@ -183,6 +184,8 @@ class HttpEndpoint:
     def _probed(self, probe: health.Probe, linearizable_error: str | None) -> Http1Response:
         driver = self._driver
         alarms = sorted({kind for _, kind in driver.node.state.alarms})
+        if not driver.disk_delay.state.is_ready:
+            linearizable_error = DISK_ERROR
         facts = health.Facts(
             alarms=tuple(map(alarm_name, alarms)),
             has_leader=bool(driver.engine.role.leader),
@@ -241,6 +244,7 @@ class HttpEndpoint:
         metrics.is_leader = int(role.is_leader)
         metrics.is_learner = int(node.membership.is_learner(state))
         metrics.disk_full = int(driver.disk_full)
+        metrics.disk_stalled = int(not driver.disk_delay.state.is_ready)
         metrics.proposals_committed = driver.engine.commit_index
         metrics.proposals_applied = state.applied_index
         metrics.proposals_pending = node.proposals_waiting

@@ -122,6 +122,7 @@ GAUGES: Final[tuple[Scalar, ...]] = (
         "encryption_keys_needed",
     ),
     ("trine_disk_full", "1 while the disk of this member is full.", "disk_full"),
+    ("trine_disk_stalled", "1 while the disk of this member completes no sync.", "disk_stalled"),
     (
         "etcd_server_proposals_committed_total",
         "Index of the last committed proposal.",

@@ -189,6 +189,14 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is full. It acknowledges no writes.'
           description: Free 128 MiB or more. The member catches up by itself.
 
+      - alert: TrineDiskStalled
+        expr: |
+          trine_disk_stalled{job="trine"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} does not complete a sync. Its clients fail.'
+          description: Check that disk or volume, and the kernel's log. The member resumes by itself.
+
       - alert: TrineDiskLow
         expr: |
           trine_disk_available_bytes{job="trine"}

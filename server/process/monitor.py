@@ -19,6 +19,7 @@ from server.configuration.memory import memory_use
 from server.doctor.history import SAMPLE_S
 from server.doctor.vitals import Instruments
 from server.http.endpoint import HttpEndpoint
+from server.process.disk_reports import DiskReports
 from server.process.huge_pages import HugePages
 from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
@@ -54,6 +55,7 @@ class Monitor:
         self._storage = None if watch is None else LowStorage(watch, endpoint.port, stop, log)
         self._ticks = 0
         self._applied_index = 0
+        opened.driver.on_disk_state = DiskReports(log, where.journal).changed
         endpoint.measure_machine = self._instruments.measure
         endpoint.status_pages = lambda request: self._doctor.answer(request)
         endpoint.port.serve_doctor(lambda asked: self._doctor.begin(asked))

@@ -6,7 +6,8 @@ moment.
 
 Rule: every check passes through the reactor, so any answer, "no" included, proves that the loop of
 the member runs; the watchdog is notified on that evidence. Without a service manager the task ends
-once the member is ready.
+once the member is ready. A member whose sync hangs goes on notifying the watchdog, and passes
+/livez as in etcd: a restart would not mend the disk, and the member resumes by itself.
 """
 
 from __future__ import annotations
@@ -109,6 +110,8 @@ class Readiness:
 
     def _status(self) -> str:
         role = self._driver.engine.role
+        if not self._driver.disk_delay.state.is_ready:
+            return "not serving: the disk does not complete a sync"
         if role.is_leader:
             return "serving as the leader"
         if role.leader:

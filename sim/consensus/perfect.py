@@ -109,6 +109,8 @@ class PerfectEngine(FixedMembership, LedgerCandidate):
         match given:
             case raft.Tick() | raft.Transfer() | raft.ChangeMember() | raft.DiskRoom():
                 pass
+            case raft.DiskState():
+                pass  # The ledger chooses the leader.
             case raft.Propose(token, payload):
                 self._propose(token, payload)
             case raft.ReadIndex(token):

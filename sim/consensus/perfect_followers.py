@@ -170,6 +170,11 @@ class FixedMembership:
         return False
 
     @property
+    def held_by_others(self) -> int:
+        """Always 0: a member never steps aside for its disk."""
+        return 0
+
+    @property
     def needs_disk(self) -> bool:
         """Always True: a member refuses at once what its disk has no space for."""
         return True

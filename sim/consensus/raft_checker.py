@@ -292,6 +292,11 @@ class Watched:
         return self.engine.lacks_room(member)
 
     @property
+    def held_by_others(self) -> int:
+        """Up to where a majority without this member has the log."""
+        return self.engine.held_by_others
+
+    @property
     def needs_disk(self) -> bool:
         """Whether the cluster needs this member's full disk."""
         return self.engine.needs_disk

@@ -104,6 +104,10 @@ class _Recorded:
         return self._engine.lacks_room(member)
 
     @property
+    def held_by_others(self) -> int:
+        return self._engine.held_by_others
+
+    @property
     def needs_disk(self) -> bool:
         return self._engine.needs_disk
 

@@ -235,6 +235,19 @@ def test_a_read_that_waited_for_an_index_is_answered_by_an_installed_state() -> 
     assert token == "read"
 
 
+def test_a_read_that_waits_for_an_index_times_out_and_a_later_one_waits_on() -> None:
+    node = Node(State(), CONFIG)
+    node.step(Deposed(1, leader=5))
+    for name, now_ms in (("early", 0), ("late", 3_000)):
+        node.step(QueryReceived(name, Range(b"k")))
+        (effect,) = node.begin_reads()
+        assert isinstance(effect, ReadIndex)
+        node.step(ReadReady(effect.round, 1))
+        node.step(Ticked(now_ms))
+    assert replies(node.step(Ticked(7_000))) == [("early", TIMED_OUT)]
+    assert [token for token, _ in replies(commit(node, 1))] == ["late"]
+
+
 def test_a_lease_granted_between_ticks_has_its_whole_time_from_then() -> None:
     node = Node(State(), CONFIG)
     node.step(Elected(1))

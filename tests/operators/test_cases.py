@@ -29,7 +29,12 @@ AT_A_TIME = 6
 PATIENCE_S = 300
 RIGHT, WRONG = 0, 1
 SLOW = frozenset(
-    {"full-disk-after-a-clean-stop", "recover-with-a-mounted-journal", "stop-as-process-1"}
+    {
+        "full-disk-after-a-clean-stop",
+        "leader-whose-disk-hangs",
+        "recover-with-a-mounted-journal",
+        "stop-as-process-1",
+    }
 )
 """These need root, and are skipped without it."""
 

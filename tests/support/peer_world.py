@@ -5,7 +5,7 @@ Directories are real.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from random import Random
 from types import MappingProxyType
@@ -96,6 +96,14 @@ class PeerMember:
     jobs_done: dict[str, int] = field(factory=dict[str, int])
     dirty: list[Codec] = field(factory=list[Codec])
     holds_jobs: bool = False
+    sync_ms: Callable[[], int] = int
+    """Returns how long the next sync takes."""
+    hangs: bool = False
+    """While true, no sync completes."""
+    ended: list[object] = field(factory=list[object])
+    """Watch streams that the member has ended, each with its status."""
+    _sync: tuple[int, int] | None = None
+    """The sync under way: its batch, and when it ends."""
 
     @property
     def driver(self) -> Driver:
@@ -128,12 +136,16 @@ class PeerMember:
         self.given = []
         io = self.driver.turn(now_ms, inputs)
         self.replies += io.replies
+        self.ended += io.ended
         self.dirty.clear()
         self.peers.send(io.sends)
         self.peers.send_snapshots(io.snapshots)
         if io.sync:
+            self._sync = io.sync, now_ms + self.sync_ms()
+        if self._sync is not None and now_ms >= self._sync[1] and not self.hangs:
             self.driver.journal.sync()
-            self.given.append(Synced(io.sync))
+            self.given.append(Synced(self._sync[0]))
+            self._sync = None
         for job in io.jobs:
             self.given.append(JobDone(job.kind, job.run()))
         if not self.holds_jobs:

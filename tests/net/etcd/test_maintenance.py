@@ -387,6 +387,25 @@ def test_health_is_serving_for_the_whole_and_unknown_for_parts(world: GrpcWorld)
     assert not client.streams[stream].is_over, "a watch of health goes on"
 
 
+def test_health_is_not_serving_while_a_sync_hangs(world: GrpcWorld) -> None:
+    client, health = world.connect(), health_pb2.HealthCheckResponse
+    serving, failing = (
+        health(status=each).SerializeToString() for each in (health.SERVING, health.NOT_SERVING)
+    )
+    stream = client.begin("/grpc.health.v1.Health/Watch")
+    client.send(stream, health_pb2.HealthCheckRequest(), ended=True)
+    world.syncer.is_slow = True
+    client.send(client.begin("/etcdserverpb.KV/Put"), pb.PutRequest(key=b"k"), ended=True)
+    for _ in range(32):
+        world.turn(after_ms=250)
+    heard = client.ask("/grpc.health.v1.Health/Check", health_pb2.HealthCheckRequest())
+    assert heard.messages() == [failing]
+    world.syncer.is_slow = False
+    for _ in range(6):
+        world.turn(after_ms=250)
+    assert client.streams[stream].messages() == [serving, failing, serving]
+
+
 def test_a_part_that_is_not_known_is_watched_until_it_comes_into_being(world: GrpcWorld) -> None:
     client = world.connect()
     stream = client.begin("/grpc.health.v1.Health/Watch")

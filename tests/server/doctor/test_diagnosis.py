@@ -77,6 +77,7 @@ SICK = [
     ("warning backup", "1 backup failed", on_b(recent=Recent(backup_failures=1))),
     ("warning disk", "Free 12.0 MiB", on_b(disk_free_bytes=500 << 20)),
     ("warning sync", "over 128 ms", on_b(recent=Recent(syncs=100, sync_p99_ms=256))),
+    ("critical sync", "does not complete a sync", on_b(is_disk_stalled=True, leader="")),
     ("critical memory", "90 %", on_b(memory_used_bytes=90, memory_limit_bytes=100)),
     ("warning files", "900 of 1,000", on_b(open_files=900)),
     ("warning clock", "node-a is 3 s behind",

@@ -75,6 +75,7 @@ CASES: list[tuple[str, str, Changes]] = [
     ("BackupFailing", "healthy", {"trine_backup_failures_total": "0+1"}),
     ("EncryptionKeysUnreadable", "healthy", {"trine_encryption_reload_failures_total": "0+1"}),
     ("DiskFull", "healthy", {"trine_disk_full": "1+0"}),
+    ("DiskStalled", "healthy", {"trine_disk_stalled": "1+0"}),
     ("DiskLow", "healthy", {"trine_disk_available_bytes": "2e8+0"}),
     ("DiskSlow", "healthy", {r'etcd_disk_wal_fsync_duration_seconds_bucket{le="[1-9+]': "99+9"}),
     ("MemoryNearLimit", "healthy", {"trine_memory_used_bytes": "90+0"}),

@@ -1,0 +1,116 @@
+"""Decides whether this member's disk keeps up, from the age of the writes that are not durable yet.
+
+Age alone does not make a member step aside: if it is alone, or all disks are slow, no other member
+does better. It steps aside once a majority without it has long had what it still waits for.
+
+    from                     to           when
+    any                      LEFT_BEHIND  a write is late, and the others were much quicker with it
+    LEFT_BEHIND              RECOVERING   that no longer holds
+    RECOVERING, for one      SLOW         a write is late: older than an election timeout
+      election timeout,      HUNG         a write is older than a request may become
+      or any other           KEEPS_UP     no write was late for an election timeout
+
+The driver looks at each tick, so a write costs nothing here.
+"""
+
+from collections import deque
+
+from attrs import define
+
+from core.model.settings import NodeConfig
+from net.event_loop.pending_syncs import PendingSyncs
+from net.raft.replicator import DiskState, Replicator
+
+ALONE_ELECTION_MS = 1_000
+ALONE_REQUEST_MS = 7_000
+"""A member without peers has neither timeout; it judges its disk by their defaults."""
+SLOWER_TIMES = 3
+"""How many times longer than the others this member must take. On equal disks a write takes one to
+two syncs, as it may have to wait for the one under way."""
+LOOKS_MIN = 4
+"""A write becomes late over at least so many looks: a paused process proves nothing of its disk."""
+WRITES_MAX = 256
+
+
+@define
+class _Write:
+    """The newest batch at one look."""
+
+    batch: int
+    index: int
+    """The last index of the log then."""
+    seen_ms: int
+    others_ms: int | None = None
+    """How long it took until a majority without this member had it; None while none has."""
+
+
+class DiskDelay:
+    """The state of the journal's disk. Owned by the driver."""
+
+    __slots__ = (
+        "_behind_ms", "_clock_ms", "_election_ms", "_late_ms", "_looked_ms", "_request_ms",
+        "_syncs", "_writes", "state",
+    )  # fmt: skip
+
+    def __init__(self, syncs: PendingSyncs, config: NodeConfig) -> None:
+        self.state = DiskState.KEEPS_UP
+        self._syncs = syncs
+        self._election_ms = config.election_timeout_ms or ALONE_ELECTION_MS
+        self._request_ms = config.request_timeout_ms or ALONE_REQUEST_MS
+        self._writes: deque[_Write] = deque()
+        self._looked_ms = 0
+        self._clock_ms = 0
+        """A clock that stops while the process is paused; the other times are its own."""
+        self._late_ms = self._behind_ms = -self._election_ms
+        """When a write was last late, and when last left behind."""
+
+    @property
+    def waited_ms(self) -> int:
+        """Age of the oldest write that was not durable at the last look; 0 without one."""
+        return self._clock_ms - self._writes[0].seen_ms if self._writes else 0
+
+    @property
+    def is_quiet(self) -> bool:
+        """Whether the state cannot change before the next write."""
+        return not self._syncs.waiting and self.state is DiskState.KEEPS_UP
+
+    def look(self, now_ms: int, engine: Replicator, last_index: int) -> DiskState:
+        """Return the state as of now; `last_index` is the journal's."""
+        self._clock_ms += min(now_ms - self._looked_ms, self._election_ms // LOOKS_MIN)
+        self._looked_ms = now_ms
+        self._follow_writes(engine, last_index)
+        self.state = self._next_state()
+        return self.state
+
+    def _follow_writes(self, engine: Replicator, last_index: int) -> None:
+        writes, waiting = self._writes, self._syncs.waiting
+        while writes and (not waiting or writes[0].batch < waiting[0][0]):
+            writes.popleft()
+        if writes and (held := engine.held_by_others) > engine.durable_index:
+            for write in writes:
+                if write.others_ms is None and write.index <= held:
+                    write.others_ms = self._clock_ms - write.seen_ms
+        newest = self._syncs.appended
+        if waiting and len(writes) < WRITES_MAX and not (writes and writes[-1].batch == newest):
+            writes.append(_Write(newest, last_index, self._clock_ms))
+
+    def _next_state(self) -> DiskState:
+        clock_ms, waited_ms = self._clock_ms, self.waited_ms
+        if waited_ms >= self._election_ms:
+            self._late_ms = clock_ms
+            if self._is_left_behind():
+                self._behind_ms = clock_ms
+                return DiskState.LEFT_BEHIND
+        if clock_ms - self._behind_ms < self._election_ms:
+            return DiskState.RECOVERING
+        if waited_ms >= self._request_ms:
+            return DiskState.HUNG
+        is_slow = clock_ms - self._late_ms < self._election_ms
+        return DiskState.SLOW if is_slow else DiskState.KEEPS_UP
+
+    def _is_left_behind(self) -> bool:
+        """Whether the others were much quicker with the oldest write, or a whole request ahead."""
+        others_ms = self._writes[0].others_ms
+        if others_ms is None:
+            return False
+        return self.waited_ms >= min(SLOWER_TIMES * others_ms, others_ms + self._request_ms)

@@ -1,0 +1,50 @@
+"""A leader whose disk is left behind gives up its leadership, if that helps.
+
+It applies only what is durable on its own disk, so it answers no read and renews no lease. But the
+followers' disks may have stopped a moment after its own, as on a shared volume, and then no
+election could complete. So it first appends empty entries, one after the other. It steps down once
+the followers have committed `PROBES` of them while its own disk has completed nothing.
+"""
+
+from attrs import define
+
+from net.raft.leader import Leader
+from net.raft.messages import TimeoutNow
+from net.raft.replica import Replica
+
+PROBES = 2
+"""When a shared volume returns, the followers may complete one sync just before the leader does."""
+
+
+@define
+class SteppingDown:
+    """The probes of a leader whose disk is left behind."""
+
+    replica: Replica
+    leader: Leader
+    _since: tuple[int, int] = (0, 0)
+    """Term and durable index at the first probe."""
+    _probes: int = 0
+    _probe_index: int = 0
+
+    def is_due(self) -> bool:
+        """Whether to step down now; else append the next probe, if it is time for one."""
+        replica = self.replica
+        since = (replica.term, replica.log.durable)
+        if since != self._since:
+            self._since, self._probes, self._probe_index = since, 0, 0
+        if self.leader.held_by_followers() < self._probe_index:
+            return False
+        if self._probes >= PROBES:
+            return True
+        self._probes += 1
+        self._probe_index = self.leader.propose(0, b"")
+        return False
+
+    def name_successor(self) -> None:
+        """Send TimeoutNow to the voter with the longest log; it follows the entries sent to it."""
+        replica = self.replica
+        voters = [each for each in self.leader.hearing() if replica.membership.votes(each.number)]
+        if voters:
+            successor = max(voters, key=lambda each: (each.match, each.heard_ms))
+            replica.send(successor.number, TimeoutNow(replica.term))
