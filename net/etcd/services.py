@@ -167,6 +167,8 @@ class Services:
 
         Requests with `hasleader` metadata then fail at once.
         """
+        self.refusal: Failure | None = None
+        """Why this member serves no data at all, if it does not; `refuse_clients` sets it."""
         self.credentials: Credentials | None = None
         """Identifies clients while auth is enabled."""
         self._held: list[_Held] = []
@@ -200,7 +202,7 @@ class Services:
     @property
     def passes_requests_on(self) -> bool:
         """Whether `request` gives every valid put, transaction and range to the core as it is."""
-        return self.credentials is None and not self.is_mute and not self.misses_leader
+        return self.credentials is None and not (self.is_mute or self.misses_leader or self.refusal)
 
     def count_taken(self, head: Head[Method], count: int) -> None:
         """Count requests with equal headers as `request` would have."""
@@ -219,16 +221,19 @@ class Services:
         """Start a unary or server-streaming request."""
         method: Method = stream.method
         metrics = method.metrics
-        began_ms = connection.now_ms
         metrics.started += 1
         metrics.received += 1
         self._count_client("unary", stream.headers)
         call: Call
         if stream.kind is _UNARY:
-            call = Call(connection, stream, metrics, began_ms, message)
+            call = Call(connection, stream, metrics, connection.now_ms, message)
         else:
+            began_ms = connection.now_ms
             call = StreamCall(connection, stream, metrics, began_ms, message, self.stream_calls)
         stream.state = call
+        if self.refusal and method.name not in _DESPITE_REFUSAL:
+            call.fail(self.refusal)
+            return
         if self.is_mute and method.name not in _FOR_LEARNERS:
             call.fail(NOT_FOR_LEARNERS)
             return
@@ -269,8 +274,8 @@ class Services:
         method: Method = stream.method
         method.metrics.started += 1
         self._count_client("stream", stream.headers)
-        if self.is_mute or self._is_leaving:
-            why = STOPPED if self._is_leaving else NOT_FOR_LEARNERS
+        if self.is_mute or self._is_leaving or self.refusal:
+            why = STOPPED if self._is_leaving else self.refusal or NOT_FOR_LEARNERS
             Call(connection, stream, method.metrics, connection.now_ms).fail(why)
         elif self.misses_leader and _wants_leader(stream):
             Call(connection, stream, method.metrics, connection.now_ms).fail(NO_LEADER)
@@ -481,6 +486,14 @@ class Services:
         watching_health = [each for each in self.stream_calls if _is_endless(each)]
         for call in (*self.watch_calls, *self.keepalive_calls, *watching_health, *self._series):
             self._fail(call, STOPPED)
+
+    def refuse_clients(self, refusal: Failure | None) -> None:
+        """End all streams and fail all requests but Status and the doctor's; None: serve again."""
+        self.refusal = refusal
+        if refusal is not None:
+            streams = (*self.watch_calls, *self.keepalive_calls, *self.stream_calls, *self._series)
+            for call in streams:
+                self._fail(call, refusal)
 
     def end_leaderless(self) -> None:
         """End the streams that require a leader, after there has been none for too long.
@@ -696,6 +709,7 @@ _HEALTH_WATCH = b"/grpc.health.v1.Health/Watch"
 
 _FORMS = {_KV + "Put": Form.PUT, _KV + "Txn": Form.TXN, _KV + "Range": Form.RANGE}
 
+_DESPITE_REFUSAL = frozenset((_MAINTENANCE + "Status", *_DOCTOR))
 _FOR_LEARNERS = frozenset(
     (_KV + "Range", _MAINTENANCE + "Status", _MAINTENANCE + "Snapshot", *_DOCTOR)
 )

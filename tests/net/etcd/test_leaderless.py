@@ -7,7 +7,7 @@ import pytest
 from attrs import evolve
 
 from core.events.inputs import Deposed
-from core.model.errors import NO_LEADER, STOPPED
+from core.model.errors import NO_LEADER, STOPPED, Failure
 from net.http2.stream import Kind
 from net.pb import rpc_pb2 as pb
 from tests.support.driver_world import CONFIG
@@ -98,3 +98,19 @@ def test_leases_are_listed_by_the_member_itself(world: GrpcWorld) -> None:
     world.turn()
     (message,) = client.streams[stream].messages()
     assert [each.ID for each in pb.LeaseLeasesResponse.FromString(message).leases] == [9]
+
+
+def test_a_member_that_refuses_clients_ends_their_streams_and_tells_only_its_status(
+    world: GrpcWorld,
+) -> None:
+    client, stale = world.connect(), pb.RangeRequest(key=b"k", serializable=True)
+    before = client.begin("/etcdserverpb.Watch/Watch")
+    world.settle()
+    world.services.refuse_clients(Failure(14, "not now"))
+    after = client.begin("/etcdserverpb.Lease/LeaseKeepAlive")
+    world.settle()
+    assert [client.streams[each].status for each in (before, after)] == [(14, "not now")] * 2
+    assert client.refused("/etcdserverpb.KV/Range", stale) == (14, "not now")
+    assert client.ask("/etcdserverpb.Maintenance/Status", pb.StatusRequest()).status == (0, "")
+    world.services.refuse_clients(None)
+    assert client.ask("/etcdserverpb.KV/Range", stale).status == (0, "")
