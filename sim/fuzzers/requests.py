@@ -30,6 +30,7 @@ class _Open:
     number: int
     """The proposal, round, forwarded request or index. 0: a round that is not sent yet."""
     seen_ms: int | None = None
+    is_read: bool = False
 
 
 class RequestsFuzzer(CoreFuzzer):
@@ -52,7 +53,7 @@ class RequestsFuzzer(CoreFuzzer):
         return {
             self._write: 10, self._read: 8, self._forward: 8, self._commit: 10, self._give_up: 3,
             self._confirm: 6, self._answer: 10, self._change_leader: 4, self._wait: 12,
-            self._snapshot: 5, self._watch: 2, self._alarm: 1,
+            self._snapshot: 5, self._watch: 2, self._alarm: 1, self._stand_aside: 1,
         }  # fmt: skip
 
     def finish(self) -> None:
@@ -131,7 +132,7 @@ class RequestsFuzzer(CoreFuzzer):
         if is_forwarded and self._leader != ME:
             self._due[token] = errors.NO_LEADER
         else:
-            self._unsent.append(self._open.setdefault(token, _Open("round", 0)))
+            self._unsent.append(self._open.setdefault(token, _Open("round", 0, is_read=True)))
         kind = inputs.ForwardedRequestReceived if is_forwarded else inputs.QueryReceived
         self.step(kind(token, ops.Range(b"k") if self.odds(0.5) else ops.Barrier()))
 
@@ -195,12 +196,29 @@ class RequestsFuzzer(CoreFuzzer):
         if wants_leader and not ended:
             self._streams.append(stream)
 
+    def _stand_aside(self) -> None:
+        """All that waits for the log fails, and so do new requests until the member is back."""
+        self._end("log", None, errors.TIMED_OUT)
+        for token in [token for token, each in self._open.items() if each.is_read]:
+            del self._open[token]
+            self._due[token] = errors.NO_LEADER
+        self._unsent.clear()
+        ended = only(EndStream, self.step(inputs.StandsAside(is_aside=True)))
+        same("streams that end", [each.stream for each in ended], self._streams)
+        self._streams = []
+        write, read = next(self.tokens), next(self.tokens)
+        self._due[write] = errors.NO_LEADER
+        self.step(inputs.CommandReceived(write, self.pick(*_WRITES), 0))
+        self._due[read] = errors.NO_LEADER
+        self.step(inputs.QueryReceived(read, ops.Barrier()))
+        self.step(inputs.StandsAside(is_aside=False))
+
     def _wait(self) -> None:
         now_ms = self.now_ms + self.pick(500, 1_000)
         for token, each in list(self._open.items()):
             if each.seen_ms is None:
                 each.seen_ms = now_ms
-            elif each.awaits != "index":
+            elif each.awaits != "index" or each.is_read:
                 self.require_wakeup(each.seen_ms + _TIMEOUT_MS, "a request times out")
                 if now_ms >= each.seen_ms + _TIMEOUT_MS:
                     del self._open[token]
