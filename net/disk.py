@@ -268,6 +268,15 @@ class RealFile:
             self._descriptor = -1
 
 
+def drop_cached(file: File, size_bytes: int = 0) -> None:
+    """Have the next read of a real file's first bytes, or of all, come from the device.
+
+    The kernel keeps what it has not written yet, and a file system in memory keeps everything.
+    """
+    if isinstance(file, RealFile):
+        os.posix_fadvise(file.fileno(), 0, size_bytes, os.POSIX_FADV_DONTNEED)
+
+
 class RealLock:
     """`Lock` by flock on a descriptor."""
 

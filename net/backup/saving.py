@@ -25,7 +25,7 @@ from net.disk import Disk, DiskFull, RealDisk, keep_private
 from net.encryption.keys import keyring_from, keys_text
 from net.store import connection
 from net.store.encrypted_disk import keyring_of, vfs_of, with_keys
-from net.store.errors import StoreClosed, StoreError, disk_errors
+from net.store.errors import StoreClosed, StoreDamaged, StoreError, disk_errors
 from net.store.seal import Backup
 from net.store.store import Store
 
@@ -83,7 +83,13 @@ def beside(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
             told = process.stdout.read()
         finally:
             process.kill()
-    result = _result(path, told)
+    try:
+        result = _result(path, told)
+    except StoreDamaged as error:
+        if store.is_closed:
+            raise StoreClosed(store.path) from error
+        store.condemn(str(error))
+        raise
     if store.is_closed and isinstance(result, SavingFailed):
         raise StoreClosed(store.path)
     return result
@@ -107,10 +113,12 @@ def python_environment() -> dict[str, str]:
 
 
 def _result(path: str, told: bytes) -> Backup | SavingFailed:
-    """Read what the process printed. Raises DiskFull."""
+    """Read what the process printed. Raises DiskFull and StoreDamaged."""
     found: dict[str, Any] = json.loads(told) if told else {"failed": "its process ended"}
     if "full" in found:
         raise DiskFull(path)
+    if "damaged" in found:
+        raise StoreDamaged(str(found["damaged"]))
     if "failed" in found:
         return SavingFailed(str(found["failed"]))
     size_bytes, digest = int(found["size_bytes"]), bytes.fromhex(found["sha256"])
@@ -140,6 +148,8 @@ def main(source: str, path: str, mode: str = "") -> dict[str, object]:
         made = save_store(source, path, disk=disk)
     except DiskFull:
         return {"full": True}
+    except StoreDamaged as error:
+        return {"damaged": str(error)}
     except (StoreError, OSError) as error:
         return {"failed": str(error)}
     return {

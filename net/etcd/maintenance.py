@@ -2,7 +2,7 @@
 
 Defragment copies the store to a new file (the next generation) while the old one stays in use.
 Changes applied in the meantime are buffered and written after the switch. Snapshot makes an online
-backup and streams it with backpressure.
+backup and streams it with backpressure. The repair of a damaged store switches as Defragment does.
 """
 
 import re
@@ -42,11 +42,12 @@ from net.etcd.leadership import Leadership
 from net.event_loop.driver import Driver, Io, Job
 from net.event_loop.metric_updates import sizes_of
 from net.faultpoint import faultpoint
+from net.integrity.repair import StoreRepair
 from net.observe.telemetry import Logger
 from net.pb import doctor_pb2, rpc_pb2 as pb
 from net.store.connection import is_real
 from net.store.encrypted_disk import plain_of
-from net.store.errors import StoreClosed
+from net.store.errors import StoreClosed, StoreDamaged
 from net.store.files import wal_path
 from net.store.freeing import close_in_pieces
 from net.store.seal import Backup
@@ -71,6 +72,11 @@ _STORE_BEHIND = Failure(
     UNAVAILABLE,
     "etcdserver: the store lacks the newest writes; close any program that locks it, "
     "and try the snapshot again",
+)
+_DAMAGED = Failure(
+    UNAVAILABLE,
+    "etcdserver: the store of this member is damaged and is being repaired; "
+    "use another member, or try again later",
 )
 _NOT_JOINED = Failure(
     UNAVAILABLE,
@@ -154,6 +160,7 @@ class Maintenance:
         self._defragmenting: list[Call] = []
         self._snapshots = 0
         self._next_pieces_ms = 0
+        self.repair = StoreRepair(driver, self, log, directory=directory, vfs=vfs)
 
     def begin(self, method: str, call: Call, message: bytes) -> None:
         """Start one request of Maintenance, Cluster, Health or Auth."""
@@ -197,9 +204,10 @@ class Maintenance:
         return node.membership.is_mute(node.state)
 
     def took_turn(self, io: Io) -> None:
-        """Handle what a driver turn changed: leadership transfers, and this member's removal."""
+        """Handle what a driver turn changed: transfers, damage, and this member's removal."""
         self.leadership.took_turn(io)
         self._health.set_serving(self._driver.disk_delay.state.is_ready)
+        self.repair.mind()
         node = self._driver.node
         if not self._is_removed and node.membership.is_removed(node.state):
             self.removed()
@@ -289,6 +297,8 @@ class Maintenance:
         errors = [] if role.leader else [NO_LEADER.text]
         if self._driver.disk_full:
             errors.append("the disk of this member is full")
+        if driver.metrics.damaged_files:
+            errors.append("a file of this member is damaged and is being repaired")
         for member, kind in sorted(state.alarms):
             errors.append(_described(member, kind))
         sizes = sizes_of(driver)
@@ -333,11 +343,14 @@ class Maintenance:
             text = "etcdserver: taking over a snapshot; try to defragment again"
             call.fail(Failure(UNAVAILABLE, text))
             return
+        driver = self._driver
+        if driver.store.damage is not None:
+            call.fail(_DAMAGED)
+            return
         self._defragmenting.append(call)
         if self.is_defragmenting:
             return
         self.is_defragmenting = True
-        driver = self._driver
         self._log.info("starting defragment", size_bytes=driver.store.size_bytes())
         driver.flush_now(driver.node.now_ms)
         driver.hold_flushes(True)
@@ -359,6 +372,9 @@ class Maintenance:
             self._log.error("failed to defragment: the disk has no room for the copy")
             self._finish_defragment(NO_SPACE)
             return
+        if isinstance(result, StoreDamaged):
+            self._finish_defragment(_DAMAGED)
+            return
         assert isinstance(result, Copy), "INV-JOB-RESULT"
         if not self._driver.append_switch(
             result.generation, result.index, lambda: self._switch(result.generation)
@@ -379,7 +395,8 @@ class Maintenance:
         wal = wal_path(disk, path)
         old = [disk.open(wal, writable=False)] if disk.exists(wal) else []
         driver.store.close()
-        old.append(disk.open(path, writable=False))
+        if disk.exists(path):
+            old.append(disk.open(path, writable=False))
         driver.store = Store.open(self._disk, self._directory, generation=generation, vfs=self._vfs)
         self._let_go(*old)
         faultpoint("switch.after")
@@ -395,12 +412,46 @@ class Maintenance:
                 call.reply(pb.DefragmentResponse().SerializeToString())
             else:
                 call.fail(failure)
+        self.repair.released()
+
+    # The repair of a damaged store: `net.integrity.repair.Site`.
+
+    def reserve_store(self) -> bool:
+        """Keep other copies away and hold writes to the store; False if one is under way."""
+        if self.is_defragmenting or self.is_receiving:
+            return False
+        self.is_defragmenting = True
+        self._driver.hold_flushes(True)
+        return True
+
+    def switch_store(self, copy: Copy | None) -> None:
+        """Make a copy the store, and end the reservation; only end it for None."""
+        if copy is None:
+            self._finish_defragment(_DAMAGED)
+        else:
+            self._copied(copy)
+
+    def submit(self, job: Job, then: Callable[[object], None]) -> None:
+        """Run a job in the helper thread; `then` gets its result in a later turn."""
+        self.jobs.append((job, then))
+
+    def step_aside(self) -> None:
+        """Transfer leadership, if this member leads and another one can."""
+        self.leadership.let_another_lead(lambda _well: None)
+
+    def repair_store(self) -> None:
+        """Replace a damaged store before the member stops, unless a snapshot is about to."""
+        if not self.is_receiving:
+            self.repair.finish_now()
 
     # Snapshot.
 
     @vital
     def _snapshot(self, call: StreamCall) -> None:
         driver = self._driver
+        if driver.store.damage is not None:
+            call.fail(_DAMAGED)
+            return
         if self.is_defragmenting:
             call.fail(Failure(UNAVAILABLE, "etcdserver: defragmenting; try the snapshot again"))
             return
@@ -453,6 +504,10 @@ class Maintenance:
             self._log.error("failed to make a snapshot: the disk has no room for the copy")
             if not call.over:
                 call.fail(NO_SPACE)
+            return
+        if isinstance(result, StoreDamaged):
+            if not call.over:
+                call.fail(_DAMAGED)
             return
         if isinstance(result, SavingFailed):
             self._log.error("failed to make a snapshot", reason=result.reason)

@@ -41,7 +41,7 @@ from net.http2.limits import Http2Settings
 from net.http2.pages import PageSource
 from net.observe.metrics import Metrics
 from net.observe.slow_requests import SlowLog
-from net.store.errors import StoreClosed
+from net.store.errors import StoreClosed, StoreDamaged
 from net.transport.application import Codec
 from net.transport.boundary import FAILED
 from net.transport.http1 import Http1Exchange, Http1Pending, Http1Request, Http1Response
@@ -355,6 +355,10 @@ class ClientPort:
         """Handle a Cluster or Maintenance request that did not arrive through gRPC."""
         self._maintenance.begin(method, call, message)
 
+    def repair_store(self) -> None:
+        """Replace a damaged store at once. Call it after `close`, before the files are closed."""
+        self._maintenance.repair_store()
+
     def in_thread(self, work: Callable[[], object], then: Callable[[object], None]) -> None:
         """Run `work` in the helper thread; `then` gets its result in a later turn."""
         self._maintenance.jobs.append((Job("convert", work), then))
@@ -584,7 +588,7 @@ class ClientPort:
     def _submit(
         self, job: Job, then: Callable[[object], None], helper: HelperJobs | None = None
     ) -> None:
-        """Run a job in a helper thread. DiskFull and StoreClosed are passed on as results.
+        """Run a job in a helper thread. DiskFull, StoreClosed and StoreDamaged become results.
 
         Any other error ends the member.
         """
@@ -603,7 +607,8 @@ class ClientPort:
             is_done = not (isinstance(result, outcome.Value) and result.value is False)
             self._tally.job_took(job.kind, self._now_us() - began_us, is_done=is_done)
             error = result.error if isinstance(result, outcome.Error) else None
-            then(error if isinstance(error, DiskFull | StoreClosed) else result.unwrap())
+            is_result = isinstance(error, DiskFull | StoreClosed | StoreDamaged)
+            then(error if is_result else result.unwrap())
 
         helper.submit(run, done)
 

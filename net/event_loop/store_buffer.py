@@ -24,7 +24,7 @@ from net.event_loop.rows import rows_of
 from net.event_loop.scrub_pace import GAP_MS_MAX
 from net.faultpoint import faultpoint
 from net.store.batch import AuthRow, Batch, ChangeRow
-from net.store.errors import StoreHeld
+from net.store.errors import StoreDamaged, StoreHeld
 from net.store.meta import STATE_NOTE
 from net.store.store import Store
 
@@ -134,6 +134,19 @@ class StoreBuffer:
             if self._since_ms is None:
                 self._since_ms = now_ms
 
+    @property
+    def has_dead_rows(self) -> bool:
+        """Whether the store may have rows that a compaction has freed in memory."""
+        return bool(self._dead or self._doomed) or any(each.dead for each in self._sealed)
+
+    def forget(self) -> None:
+        """Drop all that is gathered: the next store is written from the state as it is now."""
+        self._seal(0)
+        self._sealed.clear()
+        self._doomed.clear()
+        self._dead = DeadRows()
+        self._since_ms = None
+
     def is_due(self, now_ms: int) -> bool:
         """Whether to write now: enough rows are gathered, or the oldest has waited long enough."""
         due = self.due_at_ms()
@@ -164,7 +177,7 @@ class StoreBuffer:
             self._seal(now_ms)
 
     def flush(self, store: Store, now_ms: int) -> bool:
-        """Write all gathered changes; False if another process locks the file.
+        """Write all gathered changes; False if another process locks the file, or it is damaged.
 
         Dead rows may be left: they are deleted later, or found again at the next start. Raises
         DiskFull. In both failure cases all changes stay gathered and are due again after
@@ -247,7 +260,7 @@ class StoreBuffer:
                 return True
             store.write(self._sealed[0])
             faultpoint("store.after")
-        except StoreHeld:
+        except (StoreHeld, StoreDamaged):
             self._not_before_ms = now_ms + self._pace.retry_ms
             return False
         except DiskFull:

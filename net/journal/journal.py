@@ -54,7 +54,7 @@ from net.journal.layout import (
 from net.journal.log import Log, Place
 from net.journal.reading import packs
 from net.journal.recovery import DECRYPTING, Recovery, recover
-from net.journal.scan import replay
+from net.journal.scan import replay, segment_path
 from net.journal.spares import Spares
 
 SEGMENT_BYTES: Final = 32 << 20
@@ -203,6 +203,11 @@ class Journal:
         """The keys of the encrypted segments, by number."""
         return self._keys
 
+    @property
+    def segment_paths(self) -> Mapping[int, str]:
+        """The files of the log's segments, by number."""
+        return {number: segment_path(self._directory, number) for number in self._files}
+
     def spare_room(self, sparing: bool) -> None:
         """While the disk is full, prepare no segments, and create only small ones."""
         self._spares.is_sparing = sparing
@@ -316,6 +321,15 @@ class Journal:
                 self._failure = error
                 raise
 
+    def renew(self, index: Index) -> None:
+        """Replace all segments by a new one with the packs above `index`, durably: after damage.
+
+        The caller guarantees that the store holds everything up to `index` durably. Raises
+        JournalDamaged if one of those packs is damaged, and DiskFull; then the log is unchanged.
+        """
+        self._check_usable()
+        self._rewrite(Index(min(max(index + 1, self.first_index), self.last_index + 1)))
+
     def decrypt(self) -> None:
         """Make the journal a plain one, durably. Raises DiskFull; it then stays encrypted."""
         mark = f"{self._directory}/{DECRYPTING}"
@@ -375,13 +389,13 @@ class Journal:
         """Close the files without writing: for a start that failed elsewhere."""
         self._close_files()
 
-    def _rewrite(self) -> None:
-        """Write all packs again as the first batch of a new segment, and delete all other files.
+    def _rewrite(self, first: Index | None = None) -> None:
+        """Write the packs again as the first batch of a new segment, and delete all other files.
 
         The batch truncates the whole log first, and counts as a whole or not at all. So the log is
         the same wherever a crash interrupts this. Memory: three times the size of the log.
         """
-        first = self.first_index
+        first = first or self.first_index
         frames = [Frame(TRUNCATION, self.term_at(Index(first - 1)), first, _NOTHING)]
         frames += (
             Frame(PACK, term, at, data) for at, term, data in self.read(first, self.last_index)

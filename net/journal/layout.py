@@ -237,8 +237,8 @@ class Head:
         return self.offset + HEAD_BYTES + self.size_bytes
 
 
-def decode_head(image: bytes, number: int, offset: int) -> Head | None:
-    """Return this segment's batch head at `offset`, or None."""
+def decode_head(image: bytes, number: int, offset: int, *, image_at: int = 0) -> Head | None:
+    """Return this segment's batch head at `offset`, or None. The image begins at `image_at`."""
     if offset + HEAD_BYTES > len(image):
         return None
     generation = _GENERATION.pack(_HEAD_MAGIC, number)
@@ -250,7 +250,7 @@ def decode_head(image: bytes, number: int, offset: int) -> Head | None:
     if zlib.crc32(body, zlib.crc32(generation)) != crc:
         return None
     previous, own, segment, synced, size, count = _HEAD.unpack(body)
-    if own != offset or (segment, synced) > (number, offset):
+    if own != image_at + offset or (segment, synced) > (number, own):
         return None
     return Head(previous, own, Position(segment, synced), size, count, crc)
 

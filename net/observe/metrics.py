@@ -283,6 +283,10 @@ class Metrics:
     connections: int = 0
     connections_total: int = 0
     backup_failures_total: int = attrs.field(default=0, kw_only=True)
+    damaged_files: int = attrs.field(default=0, kw_only=True)
+    """How many of store and journal are damaged, and not repaired yet."""
+    damage_found_total: int = attrs.field(default=0, kw_only=True)
+    verifications_total: int = attrs.field(default=0, kw_only=True)
     backup_interval_s: int = attrs.field(default=0, kw_only=True)
     backup_last_success_s: int = attrs.field(default=0, kw_only=True)
     backup_own_success_s: int = attrs.field(default=0, kw_only=True)

@@ -34,7 +34,7 @@ from net.peers.stream import (
     SnapshotWritten,
     Stop,
 )
-from net.store.errors import StoreClosed
+from net.store.errors import StoreClosed, StoreDamaged
 from net.store.seal import Copied, Sealing
 from net.store.store import Store, retire
 
@@ -230,7 +230,7 @@ class Snapshots:
     def _backed_up(self, result: object) -> None:
         self._is_backing_up = False
         waiting, self._waiting = self._waiting, {}
-        if isinstance(result, DiskFull | StoreClosed):
+        if isinstance(result, DiskFull | StoreClosed | StoreDamaged):
             for peer in waiting:
                 self.give(SnapshotGone(peer, False))
             return
@@ -286,15 +286,27 @@ class Snapshots:
         offset, size = wanted
 
         def read(result: object) -> None:
-            assert isinstance(result, bytes), "INV-JOB-RESULT"
             if self._sending.get(peer) is not sending:
                 self._release(peer, sending.kept)
                 return
+            if isinstance(result, StoreDamaged):
+                self._give_up_copy(peer, sending, result)
+                return
+            assert isinstance(result, bytes), "INV-JOB-RESULT"
             for chunk in sending.outgoing.read(result):
                 self._say(peer, chunk)
             self._read_on(peer, sending)
 
         self.jobs.append((Job("read", lambda: reading.read(offset, size)), read))
+
+    def _give_up_copy(self, peer: int, sending: _Sending, damage: StoreDamaged) -> None:
+        """End a transfer whose file is damaged. The next one gets a new copy of the store."""
+        self.log.error("the copy for a snapshot is damaged: check the disk", damage=str(damage))
+        self.driver.metrics.damage_found_total += 1
+        if self._kept is sending.kept:
+            self._kept = None
+        self._say(peer, Stop(sending.outgoing.offer.stream))
+        self._sent(peer, well=False)
 
     def _pace(self, sending: _Sending) -> None:
         """Pause between two reads while clients are being served."""

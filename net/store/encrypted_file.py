@@ -16,7 +16,7 @@ from net.disk import Bytes, File
 from net.encryption.cipher import CIPHER, OVERHEAD_BYTES, Cipher
 from net.encryption.keys import ENVELOPE_BYTES, Keyring, key_id_of
 from net.store.connection import PAGE_SIZE
-from net.store.errors import StoreError
+from net.store.errors import StoreDamaged, StoreError
 
 MAGIC: Final = b"TrineEnc"
 HEADER_BYTES: Final = 512
@@ -25,7 +25,7 @@ _CIPHER_END: Final = 10
 _ENVELOPE_AT: Final = 14
 
 
-class BlockDamaged(StoreError):
+class BlockDamaged(StoreDamaged):
     """A block or the header of an encrypted file is not what was written."""
 
 

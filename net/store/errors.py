@@ -20,6 +20,10 @@ class StoreError(Exception):
     """A store file is missing, damaged, of an unknown schema, or cannot be written there."""
 
 
+class StoreDamaged(StoreError):
+    """A file of the store returned other bytes than those that were written."""
+
+
 class StoreHeld(Exception):
     """Another process holds the write lock of the file; nothing was written.
 
@@ -69,14 +73,19 @@ def disk_errors(path: str) -> Generator[None, None, None]:
         code = _extended(error)
         if code == apsw.SQLITE_IOERR_DATA:
             # The disk returned other bytes than those that were written.
-            raise StoreError(_damage(path, error)) from error
+            raise StoreDamaged(_damage(path, error)) from error
         _raise_missing_right(path, error)
         # After a failed sync the bytes on disk are unknown, whatever the cause.
         if code not in _SYNCS and is_full(os.path.dirname(path) or "."):
             raise DiskFull(path) from error
         raise OSError(errno.EIO, f"SQLite: {error}", path) from error
     except (apsw.CorruptError, apsw.NotADBError) as error:
-        raise StoreError(_damage(path, error)) from error
+        raise StoreDamaged(_damage(path, error)) from error
+
+
+def is_unreadable(error: OSError) -> bool:
+    """Whether the device failed, as opposed to a lack of descriptors, rights, space or a lock."""
+    return error.errno == errno.EIO and not isinstance(error.__cause__, apsw.CantOpenError)
 
 
 def _raise_missing_right(path: str, cause: Exception) -> None:

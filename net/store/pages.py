@@ -19,7 +19,7 @@ from net.disk import Disk, File
 from net.store import connection
 from net.store.connection import PAGE_SIZE
 from net.store.encrypted_file import BlockDamaged
-from net.store.errors import StoreError
+from net.store.errors import StoreDamaged, StoreError
 
 PAGES_AT_ONCE = 128
 SEAL_SIZE: Final = 8
@@ -117,7 +117,7 @@ def require_sealed(disk: Disk, path: str) -> None:
 
 def broken(path: str, page: int) -> StoreError:
     """Return the error for a finished file with such a page."""
-    return StoreError(f"{path} was not written whole: page {page} fails its checksum")
+    return StoreDamaged(f"{path} was not written whole: page {page} fails its checksum")
 
 
 def seal(page: bytes) -> bytes:

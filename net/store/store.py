@@ -8,9 +8,12 @@ No call waits for a lock: there is one writing connection; PASSIVE checkpoints a
 their own connections and never need the write lock; TRUNCATE runs on the writer itself.
 
     any thread, during write()  checkpoint() durable_applied() backup() vacuum_into() querying()
-                                wal_bytes() unmoved_bytes()
+                                wal_bytes() unmoved_bytes() check_pages() condemn()
     the owner's thread only     everything else, checkpoint(truncate=True) too
     under a simulated VFS       everything on the owner's thread, between writes
+
+Once any access has found damage (`Store.damage`), writes and copies raise StoreDamaged, and no
+index counts as durable any more. The owner replaces such a store: `net/integrity/repair`.
 
 Invariants: INV-STORE-FORWARD (the applied index never goes back), INV-CHANGE-DENSE (change numbers
 are consecutive).
@@ -34,7 +37,15 @@ from net.store.connection import Database
 from net.store.content import StateFaults
 from net.store.encrypted_disk import plain_of
 from net.store.encrypted_file import plain_bytes
-from net.store.errors import StoreClosed, StoreError, StoreHeld, disk_errors, unless_closed
+from net.store.errors import (
+    StoreClosed,
+    StoreDamaged,
+    StoreError,
+    StoreHeld,
+    disk_errors,
+    unless_closed,
+)
+from net.store.surface import Surface
 from net.store.wal import Frames, Hold
 
 _PUT_LEASE = "INSERT OR REPLACE INTO lease VALUES(?,?,?)"
@@ -84,6 +95,9 @@ class Store:
         self._is_closed = False
         self._frames = Frames()
         self._hold: Hold | None = None
+        self._surface: Surface | None = None
+        self.damage: str | None = None
+        """The first damage that was found since the opening."""
         self._found_wal = False
         self._staged: Batch | None = None
         self._staged_rows = 0
@@ -165,6 +179,7 @@ class Store:
                 store.sealed_pages = sealed
                 store._move_found_wal()
                 store._require_whole()
+                store._require_sound()
                 if vfs is None:
                     store._hold = Hold(path)
                     store._hold.renew()
@@ -235,15 +250,16 @@ class Store:
         It is durable once `durable_applied` or `checkpoint` returns its index. Raises StoreHeld if
         another process is writing to the file, and DiskFull; then nothing is written.
         """
+        self._require_sound()
         began_ns = perf_counter_ns()
         before = self._meta
         after = meta.after(before, batch)
         database = self._database
-        with disk_errors(self.path):
+        with self._using():
             if done := self._begin(batch):
                 batch = attrs.evolve(batch, changes=batch.changes[done:])
             try:
-                _write_rows(database, batch)
+                write_rows(database, batch)
                 meta.write(database, after, before=before)
                 database.run("COMMIT")
             finally:
@@ -262,7 +278,7 @@ class Store:
         done = self._staged_rows if is_known else 0
         if len(batch.changes) - done <= count or (is_known and not done):
             return False
-        with disk_errors(self.path):
+        with self._using():
             self._begin(batch)
             try:
                 change_rows.insert(self._database, batch.changes[done : done + count])
@@ -299,7 +315,7 @@ class Store:
 
         0 while the WAL from before the last start is still needed: see `_move_found_wal`.
         """
-        if self._found_wal:
+        if self._found_wal or self.damage is not None:
             return 0
         # Read the index first: a later commit may miss the sync.
         index = self._meta.index
@@ -327,7 +343,7 @@ class Store:
                     return 0
                 # Busy: a reader or a checkpoint of another process. The next attempt finds the
                 # same frames.
-                with disk_errors(self.path), suppress(apsw.BusyError):
+                with suppress(StoreDamaged), self._using(), suppress(apsw.BusyError):
                     self._move_wal(truncate=truncate)
             finally:
                 self._checkpointing.release()
@@ -355,14 +371,50 @@ class Store:
         return self._disk.size_bytes(wal) if self._disk.exists(wal) else 0
 
     def size_bytes(self) -> int:
-        """Return the size of the database without its WAL."""
-        with disk_errors(self.path):
+        """Return the size of the database without its WAL; if it is damaged, that of its file."""
+        with suppress(StoreDamaged), self._using():
             return self._database.number("PRAGMA page_count") * connection.PAGE_SIZE
+        return self._disk.size_bytes(self.path) if self._disk.exists(self.path) else 0
 
     def in_use_bytes(self) -> int:
         """Return the size without free pages, which deleted rows leave."""
-        free = self._database.number("PRAGMA freelist_count") * connection.PAGE_SIZE
+        free = 0
+        with suppress(StoreDamaged), self._using():
+            free = self._database.number("PRAGMA freelist_count") * connection.PAGE_SIZE
         return self.size_bytes() - free
+
+    def check_pages(self, first: int) -> int | None:
+        """Check some pages of the file, from the device; return the next position, or None.
+
+        Begin at 0. A simulated VFS has no checksums. Raises StoreDamaged, StoreClosed and OSError.
+        """
+        with self._checkpointing, self._using():
+            if self._is_closed:
+                raise StoreClosed(self.path)
+            if not self._is_real:
+                return None
+            if self._surface is None:
+                self._surface = Surface(self._disk, self.path, is_encrypted=self._is_encrypted)
+            return self._surface.check(first)
+
+    def condemn(self, damage: str) -> None:
+        """Note damage of this store, for good."""
+        self.damage = self.damage or damage
+
+    @contextmanager
+    def _using(self) -> Generator[None, None, None]:
+        """Refuse a damaged store, convert SQLite's errors, and note the damage that they show."""
+        self._require_sound()
+        try:
+            with disk_errors(self.path):
+                yield
+        except StoreDamaged as error:
+            self.condemn(str(error))
+            raise
+
+    def _require_sound(self) -> None:
+        if self.damage is not None:
+            raise StoreDamaged(self.damage)
 
     def backup(self, target: str) -> seal.Backup:
         """Write the current state to a new snapshot file, durably: the database, then its SHA-256.
@@ -376,9 +428,11 @@ class Store:
     @contextmanager
     def querying(self) -> Generator[Database]:
         """Yield a connection that reads the store beside writes. Raises StoreClosed."""
-        with disk_errors(self.path), unless_closed(self.path, lambda: self._is_closed):
+        with self._using(), unless_closed(self.path, lambda: self._is_closed):
             if not self._is_real:
-                yield self._committed()
+                # Without its cache the only connection reads from the disk, as a new one would.
+                self._committed().run("PRAGMA shrink_memory")
+                yield self._database
                 return
             source = connection.reader(self.path, self._vfs)
             try:
@@ -441,10 +495,19 @@ class Store:
 
     @contextmanager
     def _room_for(self, path: str) -> Generator[None, None, None]:
-        """Convert SQLite's errors of a copy to this folder's, and delete an incomplete copy."""
+        """Convert SQLite's errors of a copy to this folder's, and delete an incomplete copy.
+
+        SQLite does not say which of the two files is damaged, so this store counts as such.
+        """
         try:
+            self._require_sound()
             with disk_errors(path), unless_closed(self.path, lambda: self._is_closed):
                 yield
+            self._require_sound()
+        except StoreDamaged as error:
+            self.condemn(str(error).replace(path, self.path))
+            files.sweep(self._disk, path)
+            raise StoreDamaged(self.damage) from error
         except (DiskFull, StoreClosed):
             files.sweep(self._disk, path)
             raise
@@ -460,13 +523,15 @@ class Store:
             self._committed()
             if self._hold is not None and not self._is_closed:
                 self._hold.close()
-                with suppress(apsw.BusyError):
+                with suppress(StoreDamaged), self._using(), suppress(apsw.BusyError):
                     self._database.checkpoint(truncate=False)
             self._is_closed = True
             if self._side is not None:
                 self._side.close()
                 self._side = None
             self._database.close()
+            if self._surface is not None:
+                self._surface.close()
             if self._vfs is None:
                 moved.forget_wal(self.path)
 
@@ -520,7 +585,8 @@ def retire(disk: Disk, directory: str, generation: int) -> None:
     files.sweep(disk, files.state_path(directory, generation))
 
 
-def _write_rows(database: Database, batch: Batch) -> None:
+def write_rows(database: Database, batch: Batch) -> None:
+    """Write all of a batch but its facts, inside the caller's transaction."""
     change_rows.insert(database, batch.changes)
     change_rows.delete(database, batch.dead)
     if batch.leases_put:

@@ -117,6 +117,8 @@ class Scheduler:
                 nursery.cancel_scope.cancel()
         finally:
             await self._delete_scratch()
+        if outcome.is_store_damaged:
+            store.condemn(outcome.failure)
         if outcome.failure and self._driver.store is not store:
             # By a defragmentation, a new key or the leader's snapshot: no reason for an alert.
             self._log.info("the store was replaced during a backup; starting it again",
@@ -146,6 +148,8 @@ class Scheduler:
             if driver.disk_full or trio.current_time() > deadline_s:
                 return Outcome(failure="the store lacks the newest writes: is its disk full?")
             await trio.sleep(LOOK_S / 10)
+        if driver.store.damage is not None:
+            return Outcome(failure="the store is damaged, and is being repaired")
         order = Order(
             store=driver.store.path,
             scratch=self._scratch,

@@ -22,7 +22,7 @@ from net.backup import saving
 from net.disk import Disk, RealDisk, keep_private
 from net.encryption.keys import keyring_from
 from net.store.encrypted_disk import with_keys
-from net.store.errors import StoreError
+from net.store.errors import StoreDamaged, StoreError
 from net.store.files import wal_path
 from server.backups.catalogue import BackupFile, backups_among, expired
 from server.backups.destination import Destination, open_destination
@@ -62,6 +62,7 @@ class Outcome:
     pruned_count: int = 0
     prune_failure: str = ""
     failure: str = ""
+    is_store_damaged: bool = False
 
 
 def take(order: Order) -> Outcome:
@@ -71,7 +72,10 @@ def take(order: Order) -> Outcome:
     try:
         destination = open_destination(order.location)
         _prepare_scratch(order)
-        backup = _save(order, path, disk)
+        try:
+            backup = _save(order, path, disk)
+        except StoreDamaged as fault:
+            return Outcome(failure=reason_of(fault), is_store_damaged=True)
         verify(path, backup.content_hash, order.scratch, disk=disk)
         store_copy(destination, path, backup.name)
     except (BackupError, StoreError, OSError) as fault:

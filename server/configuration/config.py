@@ -145,6 +145,7 @@ class Config:
     slow_request_ms: int
     slow_apply_ms: int
     storage_watch: StorageWatch | None = None
+    verify_interval_ms: int = 0
     authentication: Authentication = attrs.field(factory=Authentication)
     encryption: Encryption = attrs.field(factory=Encryption)
     has_user_certificates: bool = False
@@ -197,6 +198,7 @@ def configure(settings: Settings, *, host: str) -> Config:
         keepalive_timeout_ms=read.milliseconds("grpc-keepalive-timeout", least=0, most=DAY_MS),
         compaction=_compaction(read),
         backups=backup_settings(read),
+        verify_interval_ms=read.milliseconds("verify-interval", least=0, most=365 * DAY_MS),
         watch_progress_ms=read.milliseconds(
             "watch-progress-notify-interval", least=1, most=30 * DAY_MS
         ),

@@ -97,6 +97,13 @@ _MEMBER: Final = Section(
             "data directory.",
         ),
         Flag(
+            "verify-interval",
+            "duration",
+            "6h0m0s",
+            "Pause between two background readings of store and journal, which find damage while "
+            "the member can still repair it from memory. 0: off.",
+        ),
+        Flag(
             "low-available-storage-action",
             "text",
             "none",

@@ -325,6 +325,22 @@ def _disk(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
         )  # fmt: skip
 
 
+def _damage(_: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
+    if vitals.is_damaged:
+        yield Finding(
+            "critical", "damage",
+            f"A file of {member.label} is damaged. It goes on from memory, and writes a new one.",
+            "Do not kill it. If this lasts, its log says why: it needs room for a second store.",
+        )  # fmt: skip
+    elif vitals.damage_found:
+        yield Finding(
+            "warning", "damage",
+            f"{member.label} has repaired {counted(vitals.damage_found, 'damaged file')} since its "
+            "start.",
+            "Check its disk and its memory. A restart of the member clears this finding.",
+        )  # fmt: skip
+
+
 def _machine(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
     share = percent(vitals.memory_used_bytes, vitals.memory_limit_bytes)
     if share >= NEAR_LIMIT_PERCENT:
@@ -398,4 +414,4 @@ _CLUSTER_RULES: Final = (
     _client_certificates,
     _versions,
 )
-_MEMBER_RULES: Final = (_replication, _disk, _machine, _certificates, _clients)
+_MEMBER_RULES: Final = (_replication, _disk, _damage, _machine, _certificates, _clients)

@@ -68,6 +68,10 @@ class Vitals(NamedTuple):
     recent: Recent = Recent()
     is_disk_stalled: bool = False
     """Whether it fails readiness probes because a sync does not complete."""
+    is_damaged: bool = False
+    """Whether its store or journal awaits a repair."""
+    damage_found: int = 0
+    """How often it has found damage since its start."""
 
 
 class Member(NamedTuple):

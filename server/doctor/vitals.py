@@ -84,6 +84,8 @@ class Instruments:
             backup_last_s=metrics.backup_last_success_s,
             is_disk_stalled=bool(metrics.disk_stalled),
             recent=self.history.recent(now),
+            is_damaged=metrics.damaged_files > 0,
+            damage_found=metrics.damage_found_total,
         )
 
 

@@ -83,6 +83,8 @@ COUNTERS: Final[tuple[Scalar, ...]] = (
     ),
     ("trine_connections_accepted_total", "Client connections accepted.", "connections_total"),
     ("trine_backup_failures_total", "Backups that failed on this member.", "backup_failures_total"),
+    ("trine_storage_damage_found_total", "Damage found in store or journal.", "damage_found_total"),
+    ("trine_storage_verifications_total", "Readings of store and journal.", "verifications_total"),
     ("trine_unread_answers_ended_total", "Answers ended as not read.", "unread_ended_total"),
     ("trine_turns_total", "Turns of the driver.", "turns_total"),
     (
@@ -111,6 +113,7 @@ GAUGES: Final[tuple[Scalar, ...]] = (
         "When the cluster's last verified backup was taken; 0 without one.",
         "backup_last_success_s",
     ),
+    ("trine_storage_damaged", "How many of store and journal await a repair.", "damaged_files"),
     (
         "trine_backup_interval_seconds",
         "Longest time between two scheduled backups; 0 without a schedule.",

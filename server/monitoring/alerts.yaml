@@ -257,6 +257,23 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail.'
           description: Run trine doctor.
 
+      - alert: TrineStorageDamaged
+        expr: |
+          trine_storage_damaged{job="trine"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A file of {{ $labels.instance }} is damaged, and the member has not repaired it yet.'
+          description: Do not kill the member. Its log says what the repair lacks.
+
+      - alert: TrineStorageDamageFound
+        expr: |
+          increase(trine_storage_damage_found_total{job="trine"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has found damage in its store or journal.'
+          description: The member repairs that from its memory. Check its disk.
+
       - alert: TrineInternalErrors
         expr: |
           sum by (job, instance) (increase(trine_internal_errors_total{job="trine"}[15m])) > 0

@@ -49,6 +49,7 @@ from server.process.monitor import Monitor
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
 from server.process.rejoining import Return, come_back, leave
+from server.process.verifier import Verifier
 from server.version import TRINE_BUILD
 
 if TYPE_CHECKING:
@@ -152,6 +153,9 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
             nursery.start_soon(_back_up, config, opened, attendance, metrics, log)
             _start_rotation(nursery, config, running, ground, log)
             _serve_tokens(nursery, config, running, attendance, log)
+            if config.verify_interval_ms:
+                verifier = Verifier(opened.driver, port, log, reactor.wake)
+                nursery.start_soon(verifier.run, config.verify_interval_ms)
             if config.compaction is not None:
                 node = opened.driver.node
                 compactor = Compactor(config.compaction, port, node, log, now_ms=ground.now_ms)
@@ -167,13 +171,14 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
         reactor.close()
     # After an error write nothing more: the state in memory may be wrong.
     if code == EXIT_OK:
-        code = _close(opened, log)
+        code = _close(opened, port, log)
     return back[0] if back and code == EXIT_OK else code
 
 
-def _close(opened: Opened, log: Logger) -> int:
+def _close(opened: Opened, port: ClientPort, log: Logger) -> int:
     """Write what is left, and close the files; return the exit code."""
     try:
+        port.repair_store()
         opened.close()
     except (OSError, JournalFailed, StoreError) as error:
         _report_io_error(error, log)

@@ -76,6 +76,8 @@ SICK = [
     ("critical backup", "No backup has succeeded", on_all(backup_last_s=0)),
     ("warning backup", "1 backup failed", on_b(recent=Recent(backup_failures=1))),
     ("warning disk", "Free 12.0 MiB", on_b(disk_free_bytes=500 << 20)),
+    ("critical damage", "A file of node-b is damaged", on_b(is_damaged=True, damage_found=1)),
+    ("warning damage", "repaired 2 damaged files", on_b(damage_found=2)),
     ("warning sync", "over 128 ms", on_b(recent=Recent(syncs=100, sync_p99_ms=256))),
     ("critical sync", "does not complete a sync", on_b(is_disk_stalled=True, leader="")),
     ("critical memory", "90 %", on_b(memory_used_bytes=90, memory_limit_bytes=100)),

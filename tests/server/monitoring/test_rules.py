@@ -76,6 +76,8 @@ CASES: list[tuple[str, str, Changes]] = [
     ("EncryptionKeysUnreadable", "healthy", {"trine_encryption_reload_failures_total": "0+1"}),
     ("DiskFull", "healthy", {"trine_disk_full": "1+0"}),
     ("DiskStalled", "healthy", {"trine_disk_stalled": "1+0"}),
+    ("StorageDamaged", "healthy", {"trine_storage_damaged": "1+0"}),
+    ("StorageDamageFound", "healthy", {"trine_storage_damage_found_total": "0+1"}),
     ("DiskLow", "healthy", {"trine_disk_available_bytes": "2e8+0"}),
     ("DiskSlow", "healthy", {r'etcd_disk_wal_fsync_duration_seconds_bucket{le="[1-9+]': "99+9"}),
     ("MemoryNearLimit", "healthy", {"trine_memory_used_bytes": "90+0"}),
