@@ -54,9 +54,12 @@ class GroupNames(click.ParamType[tuple[str, ...]]):
 def _shape(command: F) -> F:
     """Add the options that determine a plan to a command."""
     options = (
-        click.option("--tier", type=click.IntRange(1, 2), default=1, show_default=True,
-                     help="1: core and Raft engine in memory; 2: the whole member."),
+        click.option("--tier", type=click.IntRange(1, 2),
+                     help="1: core and Raft engine in memory; 2: the whole member. "
+                          "[default: the seed draws it; 1 for a plan or a planted bug]"),
         click.option("--workload", default="", help="Run only this workload, from sim/workloads."),
+        click.option("--scenario", default="",
+                     help="Draw only this scenario, from sim/generation/scenarios."),
         click.option("--no", "off", type=GroupNames(), default=(),
                      help=f"Fault groups to disable, comma-separated: {', '.join(GROUPS)}."),
         click.option("--bug", default="", help="Enable a planted bug, from sim/planted."),
@@ -103,7 +106,7 @@ def run(
     start: int,
     until_bug: bool,
     minutes: float | None,
-    tier: int,
+    tier: int | None,
     workload: str,
     off: tuple[str, ...],
     bug: str,
@@ -115,25 +118,26 @@ def run(
     html: str | None,
     guided: bool = False,
     resume: str | None = None,
+    scenario: str = "",
 ) -> None:
     """Run seeds, and check what clients saw."""
     from sim.batches.runner import Batch
     from sim.runs.marks import expected
 
-    overrides = _overrides(workload, bug, members, engine)
+    overrides = _overrides(workload, bug, members, engine, scenario)
     unbounded = seeds is None and (until_bug or minutes is not None)
     batch = Batch(
         start=start,
         seeds=0 if unbounded else seeds or SEEDS,
         minutes=minutes or 0.0,
         until_bug=until_bug,
-        tier=tier,
+        tier=tier or (1 if bug else 0),
         overrides=overrides,
         off=off,
         again_percent=unseed,
         out=out,
         commit=_commit(),
-        marks=expected(tier, engine or ""),
+        marks=expected(tier or 2, engine or ""),
         keep_outcomes=html is not None,
         is_guided=guided,
     )
@@ -163,7 +167,7 @@ def _run_batch(batch: Batch, jobs: int, resume: str | None, html: str | None) ->
     if html is not None:
         from sim.report.batch import batch_page
 
-        words = [f"{report.totals.done} seeds from {batch.start}, tier {batch.tier}"]
+        words = [f"{report.totals.done} seeds from {batch.start}, {batch.tier_words}"]
         words += [f"planted: {bug}"] if (bug := batch.overrides.get("bug")) else []
         words += [f"commit {batch.commit}"] if batch.commit else []
         page = batch_page(report.outcomes, batch.marks, title=", ".join(words), elapsed_s=elapsed_s)
@@ -211,17 +215,20 @@ def replay(
     trace: bool,
     status: bool,
     html: str | None,
-    tier: int,
+    tier: int | None,
     workload: str,
     off: tuple[str, ...],
     bug: str,
     members: int | None,
     engine: str | None,
+    scenario: str = "",
 ) -> None:
     """Repeat one seed or saved plan, and show what happened."""
     from sim.report.replay import replay_plan
 
-    plan = _plan(seed_or_plan, tier, _overrides(workload, bug, members, engine), off)
+    overrides = _overrides(workload, bug, members, engine, scenario)
+    tier = tier or _tier(seed_or_plan, overrides)
+    plan = _plan(seed_or_plan, tier, overrides, off)
     around_us = None if at is None else int(at * 1e6)
     found = replay_plan(
         plan,
@@ -244,12 +251,13 @@ def replay(
 def shrink(
     seed_or_plan: str,
     out: str,
-    tier: int,
+    tier: int | None,
     workload: str,
     off: tuple[str, ...],
     bug: str,
     members: int | None,
     engine: str | None,
+    scenario: str = "",
 ) -> None:
     """Reduce a failing plan to a small one.
 
@@ -257,7 +265,9 @@ def shrink(
     """
     from sim.report.replay import shrink_plan
 
-    plan = _plan(seed_or_plan, tier, _overrides(workload, bug, members, engine), off)
+    overrides = _overrides(workload, bug, members, engine, scenario)
+    tier = tier or _tier(seed_or_plan, overrides)
+    plan = _plan(seed_or_plan, tier, overrides, off)
     found = shrink_plan(plan, tier=tier, out=out, say=click.echo)
     if not found:
         _refuse("shrink", "the plan does not fail: there is nothing to shrink")
@@ -353,17 +363,20 @@ def diff(
     seed: int,
     commit_a: str,
     commit_b: str,
-    tier: int,
+    tier: int | None,
     workload: str,
     off: tuple[str, ...],
     bug: str,
     members: int | None,
     engine: str | None,
+    scenario: str = "",
 ) -> None:
     """Run one seed on two commits, and show where their traces differ."""
     from sim.batches.commits import CheckoutError, traces_of
 
-    plan = _plan(str(seed), tier, _overrides(workload, bug, members, engine), off)
+    overrides = _overrides(workload, bug, members, engine, scenario)
+    tier = tier or _tier(str(seed), overrides)
+    plan = _plan(str(seed), tier, overrides, off)
     try:
         words = traces_of(plan, commit_a, commit_b, tier=tier)
     except CheckoutError as error:
@@ -372,8 +385,24 @@ def diff(
     sys.exit(EXIT_VERDICT if words else 0)
 
 
-def _overrides(workload: str, bug: str, members: int | None, engine: str | None) -> dict[str, Json]:
+def _tier(seed_or_plan: str, overrides: Mapping[str, Json]) -> int:
+    """Return the tier of a run for which none is given."""
+    from sim.generation.variety import tier_of
+
+    is_drawn = seed_or_plan.isdecimal() and "bug" not in overrides
+    return tier_of(int(seed_or_plan), overrides) if is_drawn else 1
+
+
+def _overrides(
+    workload: str, bug: str, members: int | None, engine: str | None, scenario: str
+) -> dict[str, Json]:
     given: dict[str, Json] = {}
+    if scenario:
+        from sim.generation.scenarios import SCENARIOS
+
+        if scenario not in SCENARIOS:
+            _refuse("run", f"unknown scenario {scenario!r}; known: {', '.join(SCENARIOS)}")
+        given["scenario"] = scenario
     if workload:
         from sim.workloads.catalogue import WORKLOADS
 

@@ -21,6 +21,7 @@ from net.event_loop.driver import Driver
 from net.raft import messages
 from net.raft.replicator import RaftInput, RaftOutput
 from sim.audit.durability import DiskRules, Platter
+from sim.audit.keeping import KeepingRules
 from sim.audit.quorums import QuorumRules
 from sim.audit.quota import QuotaRules
 from sim.audit.reference import Reference
@@ -54,11 +55,14 @@ class _Life:
 class Audit:
     """The checks of one run. Members are machines, numbered from 0."""
 
-    def __init__(self, truth: RaftChecker) -> None:
+    def __init__(self, truth: RaftChecker, *, founders: int = 0, voters_wanted: int = 0) -> None:
         self.found: dict[str, tuple[int, str]] = {}
         """For each broken invariant: when it first broke, in µs, and how."""
         self.states: dict[str, int] = {}
         """When a member was first in each state, in ms."""
+        self.keeping = KeepingRules(
+            truth, self._report, founders=founders, voters_wanted=voters_wanted
+        )
         self._truth = truth
         self._reference = Reference()
         self._lives: dict[int, _Life] = {}
@@ -69,6 +73,7 @@ class Audit:
         if is_damaged or number in self._truth.apart:
             return
         node, engine, me = driver.node, driver.engine, driver.node.config.member_id
+        self.keeping.began(me, node.config.incarnation, engine)
         directory = node.config.incarnation, self._truth.losses[me]
         life = self._lives[number] = _Life(driver, node, QuotaRules(node), directory)
         self._loaded(number, node)

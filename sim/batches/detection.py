@@ -13,6 +13,7 @@ from sim.batches.guide import Guide
 from sim.batches.pool import Pool
 from sim.batches.progress import Progress
 from sim.batches.task import Outcome, Task
+from sim.generation.variety import tier_of
 from sim.planted.bug import Bug
 
 
@@ -37,7 +38,10 @@ class Search:
 
     def task(self, number: int) -> Task:
         """Begin the next run."""
-        task = Task(number, self.start + self.tried, tier=self.bug.tier, hidden_bug=self.bug.name)
+        seed, bug = self.start + self.tried, self.bug
+        # A scenario runs in the tier that the default batch gives it.
+        tier = tier_of(seed, {}) if "scenario" in bug.options else bug.tier
+        task = Task(number, seed, tier=tier, hidden_bug=bug.name)
         self.under_way = task if self.guide is None else self.guide.steer(task)
         return self.under_way
 

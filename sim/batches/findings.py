@@ -31,6 +31,11 @@ _CHECKS = {
     "INV-ELECTED-BY-MAJORITY": ("raft-safety", "A leader has the votes of a majority."),
     "INV-SEND-AFTER-PERSIST": ("raft-safety", "A member sends only what its disk holds."),
     "INV-DURABLE-ON-DISK": ("raft-safety", "A member's disk keeps what it counts as durable."),
+    "INV-NO-SECOND-HISTORY": (
+        "raft-safety", "A cluster that lost a majority of its disks serves nothing."
+    ),
+    "INV-SOUND-DATA-KEPT": ("durability", "A sound member never gives up its data."),
+    "INV-VOTERS-KEPT": ("liveness", "Shutting members down never lowers the number of voters."),
     "INV-READ-FRESH": ("linear", "A read index covers all that was committed before the read."),
     "INV-APPLY-AS-MODEL": ("linear", "A command changes what it would change in etcd."),
     "INV-NO-INTERNAL-ERROR": ("liveness", "No request meets an exception in a member."),

@@ -24,6 +24,7 @@ from sim.batches.pool import Pool
 from sim.batches.progress import Progress, Totals, count, progress_line
 from sim.batches.task import Found, Outcome, Task
 from sim.batches.trial import keep_plan
+from sim.generation.variety import tier_of
 from sim.histories.ops import Json
 
 HASH_SEED: Final = 1
@@ -51,6 +52,7 @@ class Batch:
     minutes: float = 0.0
     until_bug: bool = False
     tier: int = 1
+    """0: each seed has its own."""
     overrides: Mapping[str, Json] = field(factory=dict[str, Json])
     off: tuple[str, ...] = ()
     again_percent: float = 5.0
@@ -69,6 +71,15 @@ class Batch:
             "commit": self.commit, "--start": self.start, "--tier": self.tier,
             "options": dict(self.overrides), "--no": self.off, "--guided": self.is_guided,
         }  # fmt: skip
+
+    def tier_of(self, seed: int) -> int:
+        """Return the tier in which a seed runs."""
+        return self.tier or tier_of(seed, self.overrides)
+
+    @property
+    def tier_words(self) -> str:
+        """The tiers, for a title."""
+        return f"tier {self.tier}" if self.tier else "both tiers"
 
 
 @define
@@ -189,7 +200,7 @@ class Runner:
         task = Task(
             number,
             batch.start + number,
-            tier=batch.tier,
+            tier=batch.tier_of(batch.start + number),
             overrides=batch.overrides,
             off=batch.off,
             hash_seed=HASH_SEED,
@@ -255,7 +266,7 @@ class Runner:
 
     def _task(self, seed: int) -> Task:
         batch = self.batch
-        plain = Task(0, seed, tier=batch.tier, overrides=batch.overrides, off=batch.off)
+        plain = Task(0, seed, tier=batch.tier_of(seed), overrides=batch.overrides, off=batch.off)
         return self._steered.get(seed, plain)
 
     def _is_over(self) -> bool:
@@ -351,7 +362,10 @@ def replay_words(batch: Batch, outcome: Outcome) -> str:
     what = outcome.kept or str(outcome.seed)
     if not (batch.overrides or batch.off or batch.is_guided):
         what = str(outcome.seed)
-    tier = "" if batch.tier == 1 else f" --tier {batch.tier}"
+    # Without the option a plan's file runs in tier 1, and a seed in its own tier.
+    usual = tier_of(outcome.seed, batch.overrides) if what.isdecimal() else 1
+    ran = batch.tier_of(outcome.seed)
+    tier = "" if ran == usual else f" --tier {ran}"
     commit = f"    (commit {batch.commit})" if batch.commit else ""
     return f"replay: trine sim replay {what}{tier}{commit}"
 
@@ -361,7 +375,7 @@ def report_words(batch: Batch, report: Report, *, elapsed_s: float) -> str:
     totals = report.totals
     rate = totals.done / elapsed_s if elapsed_s > 0 else 0.0
     lines = [
-        f"{totals.done} seeds from {batch.start}, tier {batch.tier}: {rate:.1f}/s, "
+        f"{totals.done} seeds from {batch.start}, {batch.tier_words}: {rate:.1f}/s, "
         f"{totals.simulated_ms / 3_600_000:.1f} h simulated, {count(totals.calls)} operations, "
         f"{count(totals.faults)} faults, {report.compared} run again in another process"
     ]

@@ -22,7 +22,7 @@ from sim.generation.encryption import with_encryption
 from sim.generation.forks import alike, forked
 from sim.generation.generate import make_plan
 from sim.generation.plan_file import read_plan, write_plan
-from sim.generation.variety import varied, with_extras, with_fuzzers
+from sim.generation.variety import varied, with_drawn_scenario, with_extras, with_fuzzers
 from sim.histories.history import Fault, History
 from sim.histories.history_file import write_history
 from sim.histories.ops import Failed, Json, Unknown
@@ -59,8 +59,10 @@ def batch_plan(
     seed: int, overrides: Mapping[str, Json], *, off: tuple[str, ...] = (), tier: int = 1
 ) -> Plan:
     """Return the plan for a seed as batches draw it: mostly on Raft, seldom with a large store."""
-    drawn = varied(seed, with_fuzzers(seed, overrides, tier=tier))
-    plan = plan_of(seed, with_extras(seed, drawn, tier=tier), off=off, tier=tier)
+    drawn = with_drawn_scenario(seed, overrides, tier=tier)
+    if not drawn.get("scenario"):
+        drawn = with_extras(seed, varied(seed, with_fuzzers(seed, drawn, tier=tier)), tier=tier)
+    plan = plan_of(seed, drawn, off=off, tier=tier)
     return with_encryption(plan, overrides) if tier == 2 else plan
 
 

@@ -16,6 +16,7 @@ from sim.check.guarantees import Found
 from sim.check.holes import by_holes
 from sim.check.leasing import judge_leases
 from sim.check.permitting import judge_rights
+from sim.check.progress import judge_progress
 from sim.check.promises import (
     judge_answers,
     judge_caches,
@@ -63,6 +64,7 @@ def judge(history: History, found: Found) -> Timeline | None:
 def _judge(history: History, bounds: Bounds, found: Found) -> Timeline | None:
     judge_answers(history, bounds, found)
     judge_strength(history, bounds, found)
+    judge_progress(history, found)
     judge_space(history, found)
     judge_shapes(history, found)
     judge_hashes(history, found)

@@ -62,6 +62,9 @@ ONE_STREAM: Final = (
     "Watches on one stream are independent: each gets the responses that it asked for, and a cancel"
     " ends the one that it names."
 )
+PROGRESS: Final = (
+    "While a quorum is healthy and connected, every healthy member serves, whatever the others do."
+)
 LEASE_NOT_EARLY: Final = (
     "A lease lives until its TTL has passed since the last keepalive that was acknowledged."
 )
@@ -145,6 +148,7 @@ WORDS: Final[Mapping[str, str]] = {
     "liveness/unanswered": ANSWERS,
     "liveness/refused": ANSWERS,
     "liveness/slow": ANSWERS,
+    "liveness/stalled": PROGRESS,
     "liveness/not-whole": WHOLE,
     "liveness/no-space": SPACE,
     "auth/revoked": RIGHTS_HELD,

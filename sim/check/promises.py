@@ -16,7 +16,9 @@ SAYS_SOMETHING = shape.OF_THE_DATA | shape.OF_THE_SHAPE | shape.OF_THE_USER | {s
 """Errors that are valid answers: they show that the cluster works."""
 NO_QUOTA = 1 << 40
 """The quota of runs that do not test quotas."""
-LOSSES = frozenset({"disk_lost", "copy_put_back", "journal_left", "begun_alone"})
+LOSSES = frozenset(
+    {"disk_lost", "copy_put_back", "journal_left", "begun_alone", "first_copy_put_back"}
+)
 """Faults that last until their member is restored."""
 
 

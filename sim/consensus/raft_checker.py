@@ -6,6 +6,7 @@ only the engine's port, so it works for any engine:
     INV-ONE-LEADER-PER-TERM   a term has at most one leader
     INV-LOG-MATCHES           a committed index holds the same pack on every member, for ever
     INV-COMMIT-ON-MAJORITY    an applied entry is durable on more than half of the voters
+    INV-NO-SECOND-HISTORY     members without their data elect no leader beside one that has it
 """
 
 from collections import Counter
@@ -86,6 +87,14 @@ class RaftChecker:
     """How often each member lost data on its disk."""
     has_one_log: bool = field(default=True, kw_only=True)
     """False once committed entries may have been lost or replaced, by intent."""
+    harmed: set[int] = field(factory=set[int], kw_only=True)
+    """Members whose data directory a fault has lost, replaced, damaged or doubled."""
+    blank: set[int] = field(factory=set[int], kw_only=True)
+    """Machines, from 0, that run on an empty directory while a member with data runs too."""
+    change_checks: list[Callable[[Change, Configuration], None]] = field(
+        factory=list[Callable[[Change, Configuration], None]], kw_only=True
+    )
+    """Called for each committed membership change, with the configuration before it."""
 
     def lose(self) -> None:
         """Record the loss of a disk that may lose acknowledged writes and votes."""
@@ -97,6 +106,7 @@ class RaftChecker:
         """Record that a member is about to lose data on its disk."""
         self.lost[member] = self.engines[member].durable_index
         self.losses[member] += 1
+        self.harmed.add(member)
 
     def begin_anew(self, index: int, unseen: Sequence[Entry]) -> None:
         """Truncate the reference log to an index: a new cluster continues from there."""
@@ -131,6 +141,11 @@ class RaftChecker:
         """Check a member that says that it leads a term."""
         if member - 1 in self.apart:
             return
+        if member - 1 in self.blank:
+            self._break(
+                f"INV-NO-SECOND-HISTORY: member {member} leads term {term} on an empty directory, "
+                f"while another has the log to index {len(self.entries)}"
+            )
         first = self.leaders.setdefault(term, member)
         if first != member:
             self._break(f"INV-ONE-LEADER-PER-TERM: members {first} and {member} lead term {term}")
@@ -205,6 +220,8 @@ class RaftChecker:
         change = change_of(entry.payload)
         if change is None:
             return
+        for check in self.change_checks:
+            check(change, self.members)
         self.world.mark("membership changed")
         if change.kind in _MARKS:
             self.world.mark(_MARKS[change.kind])
@@ -309,7 +326,8 @@ class Watched:
             self.observe(inputs, out)
         if newest is not None:
             newest.note(inputs, out)
-        if not truth.may_fork and self._me - 1 not in truth.apart:
+        number = self._me - 1
+        if not truth.may_fork and number not in truth.apart and number not in truth.blank:
             truth.check(self.engine, self._rules, newest, inputs, out)
         mark = truth.world.mark
         if self.engine.role.is_leader:

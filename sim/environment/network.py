@@ -96,6 +96,8 @@ class Route:
     noises: list[Noise] = field(factory=list[Noise])
     drops: list[int] = field(factory=list[int])
     """Percentages of TCP segments that are lost, and sent again."""
+    stalls_us: list[int] = field(factory=list[int])
+    """Longest additional delays of the first segments of a TCP connection."""
     busy_us: int = 0
     """Until when a limited rate keeps TCP's bytes from leaving."""
     last_us: int = 0
@@ -172,7 +174,7 @@ class Network:
         else:
             self._forward(way, packet)
 
-    # Faults. For the next six, each call with `on=True` must be undone by one with `on=False`.
+    # Faults. For the next seven, each call with `on=True` must be undone by one with `on=False`.
 
     def hold(self, source: int, target: int, *, on: bool) -> None:
         """Block one direction, or unblock it."""
@@ -213,6 +215,12 @@ class Network:
     def drop(self, source: int, target: int, percent: int, *, on: bool) -> None:
         """Lose a share of the segments of TCP connections. Only Raft's members have those."""
         _grip(self._ways[source, target].drops, percent, on)
+        if not on:
+            self.resumes(source, target)
+
+    def stall(self, source: int, target: int, most_us: int, *, on: bool) -> None:
+        """Delay some of the first segments of TCP connections, in which members greet."""
+        _grip(self._ways[source, target].stalls_us, most_us, on)
         if not on:
             self.resumes(source, target)
 

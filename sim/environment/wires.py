@@ -7,6 +7,7 @@ bytes of a new connection can overtake those of an old one.
     hold          the bytes wait, also those of a dial, until the fault ends or an end gives up
     lose          a direction that lost bytes delivers no later ones
     packet loss   a lost segment is sent again after `RESEND_US`, then after twice that, and so on
+    stall         some of the first segments are late, as if only those were lost
     power loss    the machine answers nothing: dials time out, and connections fall silent
 """
 
@@ -30,6 +31,9 @@ WINDOW_BYTES: Final = 1 << 20
 RESEND_US: Final = 200_000
 """Linux's shortest retransmission timeout."""
 RESENDS_MAX: Final = 6
+GREETING_SEGMENTS: Final = range(2, 5)
+STALLED: Final = 0.25
+"""Which segments of a direction can stall, counted from its SYN, and how likely each does."""
 SYN_US: Final = 1_000_000
 """Interval at which a dial is repeated while the other machine is off."""
 STREAM: Final = ("", "offer", "accept", "snapshot", "taken", "end", "stop")
@@ -60,7 +64,7 @@ class Host(Protocol):
 class Flow(Way):
     """One direction of one connection."""
 
-    __slots__ = ("_last_us", "_next", "_queue", "_turn", "is_broken", "route")
+    __slots__ = ("_last_us", "_next", "_queue", "_sent", "_turn", "is_broken", "route")
 
     def __init__(self, world: World, route: Route, delay_us: int, splits: float) -> None:
         super().__init__(world, route.chance, delay_us, splits, window_bytes=WINDOW_BYTES)
@@ -69,7 +73,7 @@ class Flow(Way):
         """Whether bytes were lost for good: TCP delivers nothing behind them."""
         self._queue: deque[Call] = deque()
         self._last_us = 0
-        self._turn = 0
+        self._sent = self._turn = 0
         self._next = partial(self._deliver, 0)
 
     def carry(self, arrive: Call) -> None:
@@ -77,6 +81,7 @@ class Flow(Way):
             self.is_broken = True
         if not self.is_broken:
             self._queue.append(arrive)
+            self._sent += 1
             self._schedule()
 
     def occupy(self, size_bytes: int) -> None:
@@ -99,6 +104,9 @@ class Flow(Way):
         arrival = self.world.now_us + delay_us // 2 + int(chance.random() * delay_us)
         for mean_us in route.delays_us:
             arrival += int(chance.expovariate(1.0) * mean_us)
+        for most_us in route.stalls_us:
+            if self._sent in GREETING_SEGMENTS and chance.random() < STALLED:
+                arrival += int(chance.random() * most_us)
         for percent in route.drops:
             for attempt in range(RESENDS_MAX):
                 if chance.random() * 100 >= percent:

@@ -13,6 +13,7 @@ from sim.consensus.raft_checker import RaftChecker
 from sim.environment.machines import Machines
 from sim.environment.network import Network
 from sim.environment.platter import Survival
+from sim.environment.wires import Wires
 from sim.environment.world import World
 from sim.fault_injection.budget import Budget
 from sim.histories.history import Logged, Seen, WatchSpec
@@ -68,6 +69,10 @@ class Files(Protocol):
         """Open a member's store with another program, read it and close it."""
         ...
 
+    def rot(self, member: int, *, at_permille: int, bit: int) -> bool:
+        """Flip a bit in the store of a running member. Returns False if it does not serve."""
+        ...
+
     def certify(self, member: int, holder: int) -> None:
         """Start a member with the certificate of `holder`, from its next start on."""
         ...
@@ -117,6 +122,10 @@ class Directories(Protocol):
         """Delete a member's data. Its flags stay as they are."""
         ...
 
+    def unmounted(self, member: int) -> object:
+        """Delete the data of a member that is down, and return it for `put_back`."""
+        ...
+
     def copied(self, member: int) -> object | None:
         """Copy the data directory of a running member."""
         ...
@@ -153,6 +162,11 @@ class Cluster(Endpoint, Directories, Protocol):
     @property
     def network(self) -> Network:
         """The network between the members."""
+        ...
+
+    @property
+    def wires(self) -> Wires:
+        """The connections of members with a Raft engine."""
         ...
 
     @property
@@ -219,6 +233,14 @@ class Cluster(Endpoint, Directories, Protocol):
 
     def disk_slow(self, member: int, operation_ms: int) -> bool:
         """Make each sync take this long. 0 restores normal speed."""
+        ...
+
+    def disk_hang(self, member: int, *, hanging: bool) -> None:
+        """Let no sync and no job of a helper thread end, or let them go on. Both tiers can."""
+        ...
+
+    def jobs_slow(self, member: int, operation_ms: int) -> None:
+        """Make each job of a helper thread take this much longer. Both tiers can."""
         ...
 
     def disk_fail(self, member: int, what: str) -> bool:

@@ -14,9 +14,16 @@ from sim.environment.platter import Survival
 from sim.environment.world import FAULT, WORLD
 from sim.fault_injection.arguments import Arguments
 from sim.fault_injection.cluster import Cluster
+from sim.fault_injection.lasting import Lasting
 from sim.fault_injection.operator import Operator
 from sim.histories.history import Fault
-from sim.plans.fault_kinds import FAULT_KIND_BY_NAME, OPERATOR, OPERATOR_LATER
+from sim.plans.fault_kinds import (
+    FAULT_KIND_BY_NAME,
+    LINK_FAULTS,
+    OPERATOR,
+    OPERATOR_LATER,
+    SCENARIO,
+)
 from sim.plans.plan import Item
 
 Undo = Callable[[], object]
@@ -34,6 +41,8 @@ class Faults:
         self.idle: dict[str, int] = {}
         """Number of items without an effect, by name: the tier lacks the fault, or the member was
         down."""
+        self.hanging: list[int] = []
+        """The members whose disks do not answer, once for each such fault."""
         self._cluster = cluster
         self._record = record
         self._force: dict[int, Undo] = {}
@@ -106,6 +115,7 @@ class Faults:
     def stop(self, what: str, member: int, ms: int) -> None:
         """Shut a member down, and restart it after `ms`, or once it has ended."""
         if self._cluster.is_up(member):
+            self._cluster.audit.keeping.stopping.add(member + 1)
             self._cluster.stop(member)
             self.hold(what, [member], ms, partial(self._cluster.start, member))
 
@@ -142,8 +152,11 @@ class _Act:
     def perform(self) -> bool:
         """Perform the item. Returns whether it had an effect."""
         what = self._what
-        if FAULT_KIND_BY_NAME[what].group == OPERATOR:
+        kind = FAULT_KIND_BY_NAME[what]
+        if kind.group == OPERATOR:
             return Operator(self._faults, self._cluster, self._item).perform()
+        if kind.group == SCENARIO or kind in LINK_FAULTS:
+            return Lasting(self._faults, self._cluster, self._item).perform()
         match what:
             case "clog" | "half_open" | "delay" | "slow_link" | "noise" | "one_way" | "reset":
                 return self._link()

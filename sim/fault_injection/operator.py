@@ -56,6 +56,22 @@ class Hands(Protocol):
         ...
 
 
+def watch_recovery(hands: Hands, cluster: Cluster, what: str, member: int) -> None:
+    """Record that a member loses data, as a fault that lasts until the member is restored."""
+
+    def look() -> None:
+        cluster.budget.look()
+        if member in cluster.budget.owed:
+            cluster.world.after(LOOK_MS, look)
+        else:
+            cluster.world.mark("member whole again")
+            hands.note(what, [member], False)
+
+    cluster.budget.spend(member)
+    hands.note(what, [member], True)
+    cluster.world.after(LOOK_MS, look)
+
+
 class Operator:
     """Performs one item."""
 
@@ -189,20 +205,9 @@ class Operator:
             undo = partial(self._cluster.clients_blocked, member, on=False)
             self._hands.hold("client_side", [member], ALONE_MS, undo)
         for each in losers:
-            budget.spend(each)
-            self._hands.note(self._what, [each], True)
-            self._cluster.world.after(LOOK_MS, partial(self._look, each))
+            watch_recovery(self._hands, self._cluster, self._what, each)
         self._kill([member], change)
         return True
-
-    def _look(self, member: int) -> None:
-        budget = self._cluster.budget
-        budget.look()
-        if member in budget.owed:
-            self._cluster.world.after(LOOK_MS, partial(self._look, member))
-        else:
-            self._cluster.world.mark("member whole again")
-            self._hands.note(self._what, [member], False)
 
     def _kill(self, members: Sequence[int], then: Callable[[], object]) -> bool:
         """Kill members, make a change while they are down, and start them again."""
@@ -281,6 +286,7 @@ class Operator:
         member = self._given.member()
         if not self._cluster.is_up(member):
             return False
+        self._cluster.truth.harmed.add(member + 1)
         self._cluster.clone(member, on=True)
         undo = partial(self._cluster.clone, member, on=False)
         self._hands.hold(self._what, [member], self._given.number("ms"), undo)
@@ -345,7 +351,7 @@ class Operator:
         return self._kill([member], change)
 
     def _leave_behind(self, new: Sequence[int]) -> None:
-        """Mark all machines that are not in the new cluster as no members."""
-        for each in range(self._cluster.size):
+        """Mark all machines of the old cluster that are not in the new one as no members."""
+        for each in self._cluster.provision.members():
             if each not in new:
                 self._cluster.provision.leaves_behind(each)

@@ -32,12 +32,14 @@ from attrs import asdict, evolve
 
 from sim.generation.extras import extra_items
 from sim.generation.plan_file import options_of
+from sim.generation.scenarios import scenario_options, with_scenario
 from sim.histories.ops import Json
 from sim.plans.fault_kinds import (
     FAULT_KIND_BY_NAME,
     FAULT_KINDS,
     GROUPS,
     LEADER,
+    LINK_FAULTS,
     MEMBERSHIP,
     MEMBERSHIP_FAULTS,
     OPERATOR,
@@ -138,6 +140,8 @@ def make_plan(seed: int, overrides: Mapping[str, object] | None = None, *, tier:
     Takes about 3 µs for each item. Raises ValueError for an unknown option.
     """
     given = dict(overrides or {})
+    if name := str(given.get("scenario", "")):
+        given = {**scenario_options(seed, name, tier=tier), **given}
     options = draw_options(Random(f"{seed}/plan/options"), given, tier=tier)
     if not {"auth", "bug"} & given.keys():
         options = evolve(options, auth=Random(f"{seed}/plan/auth").random() < _AUTH)
@@ -148,6 +152,8 @@ def make_plan(seed: int, overrides: Mapping[str, object] | None = None, *, tier:
         items += _auth_items(Random(f"{seed}/plan/users"), options, pace)
     if tier == 2 and "disk" in options.faults:
         items += _whole_disks(Random(f"{seed}/plan/disks"), options, pace)
+    if options.is_raft and "message" in options.faults and not options.bug:
+        items += _links(Random(f"{seed}/plan/links"), options, pace)
     if MEMBERSHIP in options.faults:
         items += _membership(Random(f"{seed}/plan/membership"), options)
     if options.voters and options.faults:
@@ -155,6 +161,8 @@ def make_plan(seed: int, overrides: Mapping[str, object] | None = None, *, tier:
     if OPERATOR in options.faults:
         items += _operator(Random(f"{seed}/plan/operator"), options, tier=tier)
     items += extra_items(seed, options, pace, named(options.workload)[0].prefix)
+    if options.scenario:
+        items = with_scenario(seed, options, items)
     items.sort(key=_time)
     items += final_items(options)
     return Plan(seed, options, tuple(items))
@@ -318,6 +326,16 @@ def _whole_disks(chance: Random, options: Options, pace: Pace) -> list[Item]:
     return items
 
 
+def _links(chance: Random, options: Options, pace: Pace) -> list[Item]:
+    """Draw a few faults of TCP connections."""
+    chooser = _ArgumentChooser(chance, options)
+    kinds = chance.choices(LINK_FAULTS, k=chance.choice((0, 2, 4)))
+    return [
+        Item(pace.time_ms(chance.random()), "fault", 0, kind.name, chooser.arguments(kind))
+        for kind in kinds
+    ]
+
+
 def _membership(chance: Random, options: Options) -> list[Item]:
     """Draw a few membership changes, with enough time between them for some to succeed."""
     chooser = _ArgumentChooser(chance, options)
@@ -441,6 +459,8 @@ _BOUNDS: Final[Mapping[str, tuple[int, int]]] = {
     "noise.drop_percent": (0, 30),
     "noise.twice_percent": (0, 30),
     "noise.swap_percent": (0, 30),
+    "packet_loss.percent": (5, 50),
+    "slow_greetings.delay_ms": (200, 4_000),
     "swizzle.step_ms": (50, 1_000),
     "clock_rate.ppm": (-50_000, 50_000),
     "clock_step.step_ms": (-3_600_000, 3_600_000),

@@ -5,13 +5,14 @@ member runs alone: they are quick, and a failure that only Raft plans show is on
 plan in forty has a store of some thousand keys. An option or planted bug that is given fixes both.
 
 Most plans also get some extras (`sim.generation.extras`) and fuzzers, and half of them small
-slices.
+slices. Every second seed has a scenario (`sim.generation.scenarios`) in place of these.
 """
 
 from collections.abc import Mapping
 from random import Random
 from typing import Final
 
+from sim.generation.scenarios import SCENARIOS
 from sim.histories.ops import Json
 from sim.plans.plan import RAFT_ENGINES
 from sim.workloads import bulk
@@ -42,6 +43,29 @@ _FUZZERS: Final = {
 """Share of tier 1's plans with each fuzzer. All plans of tier 2 have the two of files."""
 _SLICES: Final = (0, 0, 0, 2, 3, 8)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
+_IN_BATCHES: Final = ("all_stop", "hanging_disk")
+"""The scenarios that batches draw, in turn."""
+_WHOLE_EVERY: Final = 7
+"""One in so many seeds runs whole members, beside those whose scenario needs them."""
+
+
+def tier_of(seed: int, given: Mapping[str, Json]) -> int:
+    """Return the tier of a seed, for a batch that names none."""
+    name = str(given.get("scenario", "")) or _scenario_of(seed, given)
+    tiers = SCENARIOS[name].tiers if name in SCENARIOS else (1, 2)
+    return tiers[-1] if seed % _WHOLE_EVERY == _WHOLE_EVERY - 1 else tiers[0]
+
+
+def with_drawn_scenario(seed: int, given: Mapping[str, Json], *, tier: int) -> dict[str, Json]:
+    """Return the given options with the seed's scenario, if it has one that runs in this tier."""
+    name = _scenario_of(seed, given)
+    return {"scenario": name, **given} if name and tier in SCENARIOS[name].tiers else dict(given)
+
+
+def _scenario_of(seed: int, given: Mapping[str, Json]) -> str:
+    """Any option but a Raft engine rules scenarios out, since they choose their own."""
+    is_free = given.keys() <= {"engine"} and given.get("engine", "raft") in RAFT_ENGINES
+    return _IN_BATCHES[seed // 2 % len(_IN_BATCHES)] if is_free and seed % 2 else ""
 
 
 def varied(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:

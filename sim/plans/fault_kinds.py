@@ -215,6 +215,39 @@ ELECTION_FAULTS: Final = (
 )  # fmt: skip
 """Faults of the extra "elections", which needs a Raft engine."""
 
+LINK_FAULTS: Final = (
+    FaultKind("packet_loss", "message", "world", (_MEMBER, Argument("percent", "number"), _MS),
+         "TCP segments to and from the member are lost, and sent again after growing timeouts"),
+    FaultKind("slow_greetings", "message", "world", (_MEMBER, Argument("delay_ms", "ms"), _MS),
+         "some of the first segments of the member's new connections take up to `delay_ms` longer"),
+    FaultKind("connection_forgotten", "message", "world", (_FROM, _TO),
+         "a connection is reset at `from` alone; at `to` it stays open, and silent"),
+)  # fmt: skip
+"""Faults of TCP connections, which members with a Raft engine have."""
+
+SCENARIO: Final = "scenario"
+"""The group of the faults that only `sim.generation.scenarios` draws."""
+
+SCENARIO_FAULTS: Final = (
+    FaultKind("disk_hangs", SCENARIO, "world", (_MEMBER, _MS),
+         "no sync and no job of a helper thread ends; writes to the page cache still do"),
+    FaultKind("slow_jobs", SCENARIO, "world", (_MEMBER, _MS, Argument("operation_ms", "ms")),
+         "each job of a helper thread, such as loading a snapshot, takes `operation_ms` longer"),
+    FaultKind("live_rot", SCENARIO, "world",
+         (_MEMBER, Argument("at_permille", "number"), Argument("bit", "number")),
+         "one bit flips in the store of the running member, which must go on and repair it"),
+    FaultKind("stop", SCENARIO, "world", (_MEMBER, _DOWN),
+         "the member is asked to shut down, and is started again"),
+    FaultKind("volumes_missing", SCENARIO, "world", (_SIDE, _DOWN, _MS),
+         "`side` is killed and starts on empty directories, `ms` later on its own again; it must "
+         "elect no leader meanwhile"),
+    FaultKind("first_copy_put_back", SCENARIO, "world", (_AGE, _DOWN),
+         "member 0 is copied when it adds a second member; `age_ms` later, if the cluster has "
+         "three voters, it is killed and the copy restored"),
+    FaultKind("progress_due", SCENARIO, "world", (_MS,),
+         "no fault: for `ms` all members that run on a disk that answers must serve clients"),
+)  # fmt: skip
+
 _CHANGE = Argument("change", "word", ("learner", "voter", "removed"))
 
 OPERATOR_FAULTS: Final = (
@@ -258,7 +291,7 @@ OPERATOR_FAULTS: Final = (
 """What operators do to disks, data directories and units.
 
 No drawn fault destroys more data than the cluster survives (`sim.fault_injection.budget`). The last
-three create another cluster or machine, so random plans do not contain them.
+three create another cluster or machine, so only scenarios and schedules contain them.
 """
 
 OPERATOR_FILES: Final = (
@@ -266,7 +299,9 @@ OPERATOR_FILES: Final = (
 )  # fmt: skip
 """Those that need files, programs or certificates, which only tier 2 has."""
 
-OPERATOR_LATER: Final = ("copy_put_back", "journal_left", "join_stopped", "crash_at_change")
+OPERATOR_LATER: Final = (
+    "copy_put_back", "journal_left", "join_stopped", "crash_at_change", "first_copy_put_back",
+)  # fmt: skip
 """Those that take effect later than their item, or not at all. They are counted when they do."""
 
 FAULT_KIND_BY_NAME: Final[Mapping[str, FaultKind]] = {
@@ -278,6 +313,8 @@ FAULT_KIND_BY_NAME: Final[Mapping[str, FaultKind]] = {
         *ROLE_FAULTS,
         *ELECTION_FAULTS,
         *OPERATOR_FAULTS,
+        *LINK_FAULTS,
+        *SCENARIO_FAULTS,
     )
 }
 

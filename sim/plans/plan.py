@@ -67,6 +67,10 @@ class Options:
     """Some of `EXTRAS`."""
     fuzzers: tuple[str, ...] = field(default=(), kw_only=True)
     """Some of `FUZZERS`. They run after the cluster, with the plan's seed."""
+    scenario: str = field(default="", kw_only=True)
+    """One of `sim.generation.scenarios`; "": none."""
+    lives_max: int = field(default=0, kw_only=True)
+    """How many of its starts a member names in a greeting; 0: as shipped."""
     slices: int = field(default=0, kw_only=True)
     """Keys, rows or revisions in a slice of long work (`sim.runs.slices`); 0: as shipped."""
     operations: int = 300

@@ -10,6 +10,7 @@ from typing import Final
 
 from attrs import field, frozen
 
+from sim.generation.generate import make_plan
 from sim.histories.ops import Json, Op, to_json
 from sim.plans.plan import Item, Options, Plan
 
@@ -102,6 +103,11 @@ def script(
         return Plan(seed, Options(**shape), ordered)  # type: ignore[arg-type]  # names of Options
 
     return make
+
+
+def drawn(scenario: str, seed: int, *, tier: int = 1) -> Callable[[], Plan]:
+    """Return a function that creates the plan that a seed draws for a scenario."""
+    return lambda: make_plan(seed, {"scenario": scenario}, tier=tier)
 
 
 def ask(time_ms: int, op: Op, *, client: int = 0, member: int = 0) -> Item:

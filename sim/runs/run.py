@@ -25,7 +25,7 @@ from sim.histories.recorder import Recorder
 from sim.plans.plan import Plan
 from sim.runs.decode_cache import loads_recalled
 from sim.runs.slices import sliced
-from sim.runs.small_limits import small_limits
+from sim.runs.small_limits import few_lives, small_limits
 from sim.tier_1.tier1 import Tier1Cluster
 from sim.workloads.catalogue import perform
 from sim.workloads.clients import Clients
@@ -66,7 +66,12 @@ def run(plan: Plan, *, tier: int = 1, trace: bool = False) -> Run:
     collects = gc.isenabled()
     gc.disable()
     try:
-        with loads_recalled(), small_limits(plan.seed), sliced(plan.options.slices):
+        with (
+            loads_recalled(),
+            small_limits(plan.seed),
+            sliced(plan.options.slices),
+            few_lives(plan.options.lives_max),
+        ):
             return run_whole(plan, trace=trace) if tier == 2 else _run(plan, trace=trace)
     finally:
         if collects:

@@ -1,12 +1,14 @@
 """Lowers the sizes from which the product treats data as much, so that short runs get there."""
 
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from core import node
 from core.apply.packs import COMMANDS_MIN
+from core.cluster import incarnations
 from core.mvcc import superseded, writes
 from net.event_loop import driver, store_buffer
+from server.process import incarnation
 from sim.environment.swapping import swapped
 
 
@@ -34,6 +36,16 @@ def small_limits(seed: int) -> Generator[None]:
         swapped(store_buffer, "STAGED_ROWS", 2),
         swapped(driver, "ANSWERS_FIRST_MIN", 2 if seed % 8 == 6 else driver.ANSWERS_FIRST_MIN),
     ):
+        yield
+
+
+@contextmanager
+def few_lives(count: int) -> Generator[None]:
+    """Let members name only so many of their starts; 0: as shipped."""
+    with ExitStack() as stack:
+        for module in (incarnations, incarnation) if count else ():
+            if hasattr(module, "LIVES_MAX"):
+                stack.enter_context(swapped(module, "LIVES_MAX", count))
         yield
 
 

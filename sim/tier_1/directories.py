@@ -44,6 +44,13 @@ class Directories1:
             if member < self.options.members:
                 self.found(machine)
 
+    def unmounted(self, member: int) -> object:
+        """Delete the data of a member that is down, and return it for `put_back`."""
+        disk = self.members[member].disk
+        volume = Copied(disk.log, disk.generations, disk.papers)
+        self.wipe(member)
+        return volume
+
     def copied(self, member: int) -> object | None:
         """Copy the data directory of a running member."""
         machine = self.members[member]

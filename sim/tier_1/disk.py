@@ -41,6 +41,8 @@ class MachineDisk:
     papers: Papers = field(factory=Papers, kw_only=True)
     sync_us: int = 0
     """Additional time that each disk operation takes."""
+    job_us: int = field(default=0, kw_only=True)
+    """Additional time that each job of a helper thread takes."""
     next_error: str = ""
     """The kind of disk operation that fails next."""
     is_full: bool = False

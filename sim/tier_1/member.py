@@ -149,6 +149,8 @@ class Member:
         self._told_by: Sequence[Contact] = ()
         """The members that told it to join again."""
         self._has_power = True
+        self._hung: list[Callable[[], None]] | None = None
+        """While the disk does not answer: the syncs and jobs that wait for it."""
         self._services: Services
         self._credentials: Credentials
         self._inbox: list[DriverInput] = []
@@ -443,14 +445,12 @@ class Member:
             self.world.note(TURN, self.number, *shown)
 
     def _sync(self, batch: int) -> None:
-        life, disk = self.life, self.disk
+        disk = self.disk
         upto = disk.journal.sync_began()
         mean_us = cluster.SYNC_US
         delay_us = disk.sync_us + mean_us // 2 + int(self.chance.random() * mean_us)
 
         def done() -> None:
-            if life != self.life or not self.is_up:
-                return
             if disk.next_error in ("sync", "write"):
                 self.surroundings.failed(self.number, f"EIO: {disk.next_error}")
                 return
@@ -458,7 +458,7 @@ class Member:
                 disk.journal.synced(upto)
             self.give(Synced(batch))
 
-        self.world.after_us(delay_us, done)
+        self._later(delay_us, done)
 
     def _start_job(self, kind: str, run: Callable[[], object]) -> None:
         """Do a helper thread's job beside the turns: its work at one moment, its end at another."""
@@ -474,17 +474,26 @@ class Member:
 
     def _job_us(self) -> int:
         """Return the duration of one half of a job: mostly short, seldom long."""
-        return int(JOB_US / 2 * JOB_TIMES_MAX ** self._job_chance.random()) + self.disk.sync_us // 2
+        slow_us = (self.disk.sync_us + self.disk.job_us) // 2
+        return int(JOB_US / 2 * JOB_TIMES_MAX ** self._job_chance.random()) + slow_us
 
     def _later(self, delay_us: int, call: Callable[[], None]) -> None:
-        """Call a function after a delay, unless this life has ended by then."""
+        """Continue work of the disk after a delay, unless this life has ended by then."""
         life = self.life
 
         def happen() -> None:
-            if life == self.life and self.is_up:
+            if self._hung is not None:
+                self._hung.append(happen)
+            elif life == self.life and self.is_up:
                 call()
 
         self.world.after_us(delay_us, happen)
+
+    def hang(self, *, on: bool) -> None:
+        """Let the disk answer nothing, or answer again."""
+        waiting, self._hung = self._hung or [], [] if on else None
+        for call in waiting:
+            call()
 
     def cut_log(self) -> None:
         """Make the store durable now, and truncate the log up to it."""

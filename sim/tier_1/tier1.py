@@ -85,7 +85,7 @@ class Tier1Cluster(Directories1):
         )
         self.provision.rest_us = options.duration_ms * 1000
         self.truth = RaftChecker(world, self._holds, self.provision.changed)
-        self.audit = Audit(self.truth)
+        self.audit = Audit(self.truth, founders=options.members, voters_wanted=options.voters)
         self.network.leaving = self.audit.sent
         self.wires = Wires(self.network, kind_of(options))
         self.parcels: list[Rows | None] = []
@@ -295,6 +295,14 @@ class Tier1Cluster(Directories1):
         """Make each sync take longer."""
         self.members[member].disk.sync_us = operation_ms * 1000
         return True
+
+    def disk_hang(self, member: int, *, hanging: bool) -> None:
+        """Let no sync and no job end, or let them go on."""
+        self.members[member].hang(on=hanging)
+
+    def jobs_slow(self, member: int, operation_ms: int) -> None:
+        """Make each job take longer."""
+        self.members[member].disk.job_us = operation_ms * 1000
 
     def disk_fail(self, member: int, what: str) -> bool:
         """Make the next write or sync fail. Reads cannot fail in tier 1."""

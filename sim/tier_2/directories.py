@@ -87,6 +87,12 @@ class Directories2:
         """Delete a member's data. Its flags stay as they are."""
         self.machines[member].change_files({})
 
+    def unmounted(self, member: int) -> object:
+        """Delete the data of a member that is down, and return it for `put_back`."""
+        volume = self.machines[member].files()
+        self.wipe(member)
+        return volume
+
     def copied(self, member: int) -> object | None:
         """Copy the data directory of a running member."""
         machine = self.machines[member]
@@ -194,6 +200,16 @@ class Directories2:
         finally:
             vfs.unregister()
 
+    def rot(self, member: int, *, at_permille: int, bit: int) -> bool:
+        """Flip a bit in the store of a running member. Returns False if it does not serve."""
+        machine = self.machines[member]
+        if machine.running is None or not machine.serves:
+            return False
+        path = machine.running.opened.driver.store.path
+        offset = at_permille * len(machine.disk.image(path)) // 1000
+        machine.disk.flip_bit(path, offset, bit % 8)
+        return True
+
     def certify(self, member: int, holder: int) -> None:
         """Start a member with the certificate of `holder`, from its next start on."""
         self.holders[member + 1] = holder + 1
@@ -255,6 +271,8 @@ class Directories2:
             vfs.unregister()
         machine.traits.identity = identity
         self.cluster_id = identity.cluster_id
+        for spare in self.machines[self.options.members :]:
+            spare.traits.identity = Identity(self.cluster_id, spare.number + 1)
         self._begin_anew(facts.index)
         self.truth.members[member + 1] = True
 

@@ -30,6 +30,17 @@ class Disks:
         self.machines[member].traits.slow_us = operation_ms * 1000
         return True
 
+    def disk_hang(self, member: int, *, hanging: bool) -> None:
+        """Let no sync and no job end, or let them go on."""
+        machine = self.machines[member]
+        machine.traits.is_hanging = hanging
+        if machine.ground is not None:
+            machine.ground.pause(on=machine.holds > 0)
+
+    def jobs_slow(self, member: int, operation_ms: int) -> None:
+        """Make each job take longer."""
+        self.machines[member].traits.slow_job_us = operation_ms * 1000
+
     def disk_fail(self, member: int, what: str) -> bool:
         """Make the next read, write or sync fail with EIO. "" cancels it."""
         faults = self.machines[member].disk.faults
@@ -58,6 +69,7 @@ class Disks:
         """Damage a file of a member that is down, if the cluster survives it."""
         if not self.budget.allows(self.machines[member].partner.number):
             return False
+        self.budget.truth.harmed.add(self.machines[member].partner.number + 1)
         return self.machines[member].damage(what, file, at_permille=at_permille, bit=bit)
 
     def power_loss(self, member: int, operations: int, then: Callable[[], None]) -> bool:

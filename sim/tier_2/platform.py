@@ -91,6 +91,10 @@ class Traits:
     job_us: int = JOB_US
     slow_us: int = 0
     """Additional time of each sync, for a slow disk."""
+    slow_job_us: int = field(default=0, kw_only=True)
+    """Additional time of each job."""
+    is_hanging: bool = field(default=False, kw_only=True)
+    """Whether the disk answers no sync and no job."""
     keys: SimKeys = field(factory=SimKeys, kw_only=True)
 
 
@@ -116,7 +120,7 @@ class SimSync:
         ground = self._ground
         if self._is_running or self._failure is not None or ground.chance.random() < 0.5:
             return False
-        if ground.traits.slow_us:
+        if ground.traits.slow_us or ground.traits.is_hanging:
             return False
         assert position >= self._wanted, "a sync position decreased"
         self._wanted = position
@@ -391,12 +395,12 @@ class SimPlatform:
             self.sockets.rouse()
 
     def later(self, delay_us: int, call: Callable[[], None]) -> None:
-        """Schedule a call, unless the member has ended by then. A pause delays it."""
+        """Schedule a call, unless the member ends first. A pause or a hanging disk delays it."""
 
         def happen() -> None:
             if self.is_dead:
                 return
-            if self.sockets.is_stopped:
+            if self.sockets.is_stopped or self.traits.is_hanging:
                 self._held.append(happen)
             else:
                 call()
@@ -411,7 +415,8 @@ class SimPlatform:
     def job_delay_us(self) -> int:
         """Return the duration of the next job."""
         traits = self.traits
-        return 1 + int(self.chance.expovariate(1 / traits.job_us)) + traits.slow_us
+        slow_us = traits.slow_us + traits.slow_job_us
+        return 1 + int(self.chance.expovariate(1 / traits.job_us)) + slow_us
 
 
 @contextmanager

@@ -24,6 +24,7 @@ from net.event_loop.store_buffer import Pace
 from net.journal import Journal
 from net.raft.replicator import Configuration, Entry, LogBounds, Replicator
 from net.store.batch import Identity
+from net.store.errors import StoreError
 from net.store.store import Store
 from server.process.identity import cluster_id
 from server.process.platform import GRACE_MS, Running
@@ -89,7 +90,7 @@ class Tier2Cluster(Disks, Directories2):
         )
         self.provision.rest_us = options.duration_ms * 1000
         self.truth = RaftChecker(world, self._holds, self.provision.changed)
-        self.audit = Audit(self.truth)
+        self.audit = Audit(self.truth, founders=options.members, voters_wanted=options.voters)
         self._audited: dict[int, Store] = {}
         self.network = Network(
             world, count, delay_us=options.link_ms * 1000, datagrams=options.datagrams
@@ -333,7 +334,12 @@ class Tier2Cluster(Disks, Directories2):
             return
         store = self._audited[machine.number] = machine.running.opened.driver.store
         if machine.serves and not machine.is_damaged and not store.is_closed:
-            self.audit.stored(machine.number, *tables_of(machine.disk, store))
+            try:
+                tables = tables_of(machine.disk, store)
+            except StoreError as error:
+                self.faults.append(f"INV-SAME-TABLES: member {machine.number} keeps {error}")
+            else:
+                self.audit.stored(machine.number, *tables)
 
     def _audit_backup(self, member: int, op: Op) -> Inspect | None:
         if not isinstance(op, Admin) or op.what != "snapshot":

@@ -22,6 +22,7 @@ from sim.workloads import (
     regrant,
     script,
     sets,
+    steady,
     streams,
     txn,
     watch,
@@ -45,6 +46,7 @@ CLIENT_INTENTS: Final[Mapping[str, Intent]] = {
         *auth.INTENTS,
         *EXTRA_INTENTS,
         *script.CLIENTS,
+        *steady.INTENTS,
     )
 }
 

@@ -23,6 +23,8 @@ from tests.support.processes import told_everywhere
 
 SEEDS = 200
 UNDRAWN = {
+    "steady.load",
+    "steady.refused",
     "admin.compact",
     "admin.backup",
     "admin.disarm",

@@ -7,11 +7,13 @@ from sim.plans.fault_kinds import (
     FAULT_KIND_BY_NAME,
     FAULT_KINDS,
     GROUPS,
+    LINK_FAULTS,
     MEMBERSHIP,
     MEMBERSHIP_FAULTS,
     OPERATOR,
     OPERATOR_FAULTS,
     ROLE_FAULTS,
+    SCENARIO_FAULTS,
     WHOLE_MEMBER_FAULTS,
     wrong,
 )
@@ -19,7 +21,9 @@ from sim.plans.fault_kinds import (
 
 def test_every_dish_has_a_name_of_its_own_and_a_known_group() -> None:
     others = (*WHOLE_MEMBER_FAULTS, *MEMBERSHIP_FAULTS, *ROLE_FAULTS, *OPERATOR_FAULTS)
-    assert len(FAULT_KIND_BY_NAME) == len((*FAULT_KINDS, *ELECTION_FAULTS, *others))
+    assert len(FAULT_KIND_BY_NAME) == len(
+        (*FAULT_KINDS, *ELECTION_FAULTS, *others, *LINK_FAULTS, *SCENARIO_FAULTS)
+    )
     assert {kind.group for kind in FAULT_KINDS} == set(GROUPS)
     assert {kind.group for kind in WHOLE_MEMBER_FAULTS} == {"disk"}
     assert {kind.group for kind in (*MEMBERSHIP_FAULTS, *ROLE_FAULTS)} == {MEMBERSHIP}
