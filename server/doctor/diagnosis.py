@@ -254,6 +254,23 @@ def _versions(facts: Facts) -> Iterator[Finding]:
         )  # fmt: skip
 
 
+def _upgrade(facts: Facts) -> Iterator[Finding]:
+    outdated = sorted({facts.label_of(one) for each in facts.reports for one in each.outdated})
+    for member_id in sorted(_held_back(facts)):
+        yield Finding(
+            "critical", "upgrade",
+            f"{facts.label_of(member_id)} has a new data directory, which cannot be accepted while "
+            f"release 0.1.0 runs on {', '.join(outdated)}.",
+            "Complete the upgrade; it then gets the data by itself. Writes may stop while a member "
+            "restarts.",
+            member_id,
+        )  # fmt: skip
+
+
+def _held_back(facts: Facts) -> set[str]:
+    return {one for each in facts.reports for one in each.held_back}
+
+
 # One member.
 
 
@@ -280,8 +297,12 @@ def _silence(facts: Facts, member: Member) -> Finding:
 
 def _replication(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
     see_log = "Its log says why. Check the peer URLs, the firewall and the peer certificates."
+    held_back = _held_back(facts)
+    if member.id in held_back:
+        return  # `_upgrade` has the reason.
     # A connection has two ends; the one with the lower id reports it.
     unlinked = [e.id for e in facts.reports if e.id > member.id and e.id not in vitals.linked]
+    unlinked = [each for each in unlinked if each not in held_back]
     if facts.leader and not vitals.leader and not vitals.is_disk_stalled:
         problem = f"{member.label} has no leader, although others have one: its clients fail."
         yield Finding("critical", "leader", problem, see_log)
@@ -413,5 +434,6 @@ _CLUSTER_RULES: Final = (
     _backups,
     _client_certificates,
     _versions,
+    _upgrade,
 )
 _MEMBER_RULES: Final = (_replication, _disk, _damage, _machine, _certificates, _clients)

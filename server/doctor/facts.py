@@ -72,6 +72,9 @@ class Vitals(NamedTuple):
     """Whether its store or journal awaits a repair."""
     damage_found: int = 0
     """How often it has found damage since its start."""
+    held_back: tuple[str, ...] = ()
+    """The members whose new data directory cannot be accepted before `outdated` are upgraded."""
+    outdated: tuple[str, ...] = ()
 
 
 class Member(NamedTuple):

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 
+from core.cluster.upgrading import HeldBack, held_back
 from core.management.tables import TrustedKey
 from core.mvcc.state import State
 from core.mvcc.usage import history_bytes, uncompacted_revisions
@@ -56,11 +57,17 @@ class Instruments:
         ends_s = [each.ends_s for each in certificates(self._config)]
         metrics.certificate_expiry_s = min(ends_s + client_certificate_ends(state), default=0)
 
+    def held_back(self) -> HeldBack | None:
+        """Return the members that wait for the upgrade of others."""
+        node = self._driver.node
+        return held_back(node.state, node.membership.contacts, node.now_ms)
+
     def vitals(self) -> Vitals:
         """Return what this member says of itself. The gauges must be up to date."""
         driver, metrics, now = self._driver, self._driver.metrics, self.sample()
         leader = driver.engine.role.leader
         files_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        held = self.held_back() or HeldBack((), ())
         return Vitals(
             id=f"{driver.node.config.member_id:x}",
             version=TRINE_BUILD,
@@ -86,6 +93,8 @@ class Instruments:
             recent=self.history.recent(now),
             is_damaged=metrics.damaged_files > 0,
             damage_found=metrics.damage_found_total,
+            held_back=tuple(f"{each:x}" for each in held.waiting),
+            outdated=tuple(f"{each:x}" for each in held.outdated),
         )
 
 

@@ -29,6 +29,8 @@ from server.process.recover import Directory, Opened, restored_for
 if TYPE_CHECKING:
     from server.doctor.service import DoctorService
 
+_UPGRADE_LOG_MS = 60_000
+
 
 class Monitor:
     """The monitor of one member; creating it connects it to the member's listeners."""
@@ -49,6 +51,7 @@ class Monitor:
         self._nursery = nursery
         self._free_bytes = partial(free_bytes, where, log)
         self._instruments = Instruments(opened.driver, config, self._free_bytes)
+        self._log = log
         self._memory = LowMemory(log)
         self._pages = HugePages(log)
         watch = config.storage_watch
@@ -72,6 +75,14 @@ class Monitor:
         if is_sample_due or applied_index != self._applied_index:
             self._applied_index = applied_index
             self._memory.check(memory_use())
+        if (held := self._instruments.held_back()) is not None:
+            self._log.warn_every(
+                _UPGRADE_LOG_MS,
+                "a member with a new data directory cannot be accepted while another runs release "
+                "0.1.0: complete the upgrade",
+                waiting=[f"{each:x}" for each in held.waiting],
+                upgrade=[f"{each:x}" for each in held.outdated],
+            )
         storage = self._storage
         if storage is not None and not self._ticks % ceil(storage.setting.interval_ms / 1000):
             storage.check(self._free_bytes())

@@ -8,6 +8,7 @@ stale, and all members have the same hash.
 """
 
 import json
+import shutil
 import subprocess
 import sys
 from functools import partial
@@ -123,6 +124,25 @@ def test_the_management_database_is_written_only_after_the_last_upgrade(
         assert (len(cluster.hashes()), old.is_running(), recorded(new)) == (1, True, "0")
         upgrade(old)
         until(lambda: recorded(new) == recorded(old) == "1", "the backup is not recorded")
+
+
+@pytest.mark.slow
+def test_a_lost_disk_that_waits_for_the_upgrade_is_told_in_log_and_doctor(
+    released: Path, etcdctl: Path, tmp_path: Path
+) -> None:
+    cluster = Cluster.of(tmp_path, etcdctl, 3)
+    old, new, lost = cluster.members
+    old.checkout = released
+    with running(cluster):
+        cluster.ctl(lost, "put", "key", "value")
+        cluster.wait_equal()
+        lost.kill()
+        shutil.rmtree(lost.directory)
+        lost.start(wait=False)
+        until(lambda: "complete the upgrade" in new.log_text(), "the log does not tell")
+        doctor = partial(trine, "doctor", f"--endpoints={new.endpoint}")
+        until(lambda: "while release 0.1.0 runs on m1" in doctor().out, "the doctor does not tell")
+        assert "firewall" not in doctor().out
 
 
 @pytest.mark.slow
