@@ -100,10 +100,17 @@ class Process(Member):
 
     def cpu_s(self) -> float:
         """Return the CPU time of its event loop; 0 if it has ended."""
-        if not self.is_running():
-            return 0.0
-        fields = Path(f"/proc/{self.pid}/task/{self.pid}/stat").read_text().rpartition(")")[2]
-        return sum(map(int, fields.split()[11:13])) / os.sysconf("SC_CLK_TCK")
+        return self.clocks_s()[0]
+
+    def clocks_s(self) -> tuple[float, float]:
+        """Return how long its event loop has run, and has waited for a CPU; 0 if it has ended."""
+        if (process := self._process) is None:
+            return 0.0, 0.0
+        try:
+            ran_ns, waited_ns, _ = Path(f"/proc/{process.pid}/schedstat").read_text().split()
+        except (FileNotFoundError, ProcessLookupError):
+            return 0.0, 0.0
+        return int(ran_ns) / 1e9, int(waited_ns) / 1e9
 
 
 class Cluster:
@@ -159,6 +166,10 @@ class Cluster:
         """Raise FindingError if a member has ended, or has held too much memory."""
         for member in self.members:
             member.look()
+
+    def clocks_s(self) -> tuple[tuple[float, float], ...]:
+        """Return `Process.clocks_s` of each member."""
+        return tuple(member.clocks_s() for member in self.members)
 
     def command(self, *words: str) -> str:
         """Run a command of the build; return its output. Raises FindingError if it fails."""

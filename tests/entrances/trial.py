@@ -7,6 +7,7 @@ import socket
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from operator import sub
 from pathlib import Path
 from random import Random
 from typing import NamedTuple
@@ -69,7 +70,9 @@ class Trial:
         self._decoys = Decoys()
         self._bait = Bait(home)
         self._keeper = Keeper(self.cluster, self._look)
-        self._writer = Writer([each.endpoint for each in self.cluster.members])
+        self._writer = Writer(
+            [each.endpoint for each in self.cluster.members], self.cluster.clocks_s
+        )
         self._sender = Sender(self._connect, self._look, _ANSWER_S)
         self._scene = Scene(home, self._decoys.ports, plan.request_limits, plan.has_tokens)
         self._sent: list[Sent] = []
@@ -215,7 +218,11 @@ class Trial:
         self.cluster.look()
         wait = self._writer.longest
         if wait.seconds > self._write_s_max:
-            raise FindingError(Verdict.SLOW_WRITE, "", f"{wait.seconds:.1f} s {wait.error}")
+            lines = [f"{wait.seconds:.1f} s {wait.error}"]
+            for each, then in zip(self.cluster.members, wait.clocks, strict=True):
+                ran_s, waited_s = map(sub, each.clocks_s(), then)
+                lines.append(f"{each.name} ran {ran_s:.2f} s and waited {waited_s:.2f} s for a CPU")
+            raise FindingError(Verdict.SLOW_WRITE, "", "\n".join(lines))
 
     def _log_in(self, plan: Plan) -> None:
         revision = self._keeper.call("AuthStatus").authRevision

@@ -6,7 +6,7 @@ Only an alarm's refusal is an answer too: a request may raise one, and the keepe
 
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import grpc
@@ -28,12 +28,15 @@ class Wait(NamedTuple):
     began: float = 0.0
     error: str = ""
     """Of its last failed attempt."""
+    clocks: tuple[tuple[float, float], ...] = ()
+    """Of each member at its beginning: see `Process.clocks_s`."""
 
 
 class Writer:
     """Writes in a thread of its own, between `resume` and `pause`."""
 
-    def __init__(self, endpoints: Sequence[str]) -> None:
+    def __init__(self, endpoints: Sequence[str], clocks: Callable[[], tuple]) -> None:
+        self._clocks = clocks
         self.acknowledged: dict[bytes, int] = {}
         """The revision of each put. Its value is its key."""
         self.met_alarm = False
@@ -82,7 +85,7 @@ class Writer:
         while not self._is_closed:
             with self._turn:
                 self._turn.wait_for(lambda: self._may_write)
-                self._current = Wait(0.0, time.monotonic())
+                self._current = Wait(0.0, time.monotonic(), clocks=self._clocks())
             self._put(number % self._members, PREFIX + b"%08d" % number)
             self._longest, self._current = self.longest, None
             number += 1
