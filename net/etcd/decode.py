@@ -4,6 +4,8 @@ Callers handle protobuf's `DecodeError`: they answer as grpc-go does for a messa
 unmarshal.
 """
 
+from operator import attrgetter
+
 from core.model.operations import (
     Compare,
     DeleteRange,
@@ -12,26 +14,20 @@ from core.model.operations import (
     Range,
     Txn,
 )
+from core.model.tuples import new
 from net.pb import rpc_pb2 as pb
+
+_RANGE_FIELDS = attrgetter(
+    "key", "range_end", "limit", "revision", "sort_order", "sort_target", "serializable",
+    "keys_only", "count_only", "min_mod_revision", "max_mod_revision", "min_create_revision",
+    "max_create_revision",
+)  # fmt: skip
+"""In the order of `Range`."""
 
 
 def range_query(message: pb.RangeRequest) -> Range:
     """Convert a range request."""
-    return Range(
-        message.key,
-        message.range_end,
-        message.limit,
-        message.revision,
-        message.sort_order,
-        message.sort_target,
-        message.serializable,
-        message.keys_only,
-        message.count_only,
-        message.min_mod_revision,
-        message.max_mod_revision,
-        message.min_create_revision,
-        message.max_create_revision,
-    )
+    return new(Range, _RANGE_FIELDS(message))
 
 
 def put_command(message: pb.PutRequest) -> Put:

@@ -5,6 +5,7 @@ with protobuf objects costs eight times as much. Large ranges are returned in pi
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
 
 from core.auth.rights import Permission
 from core.events.watch_types import (
@@ -283,11 +284,17 @@ def _append_response_op(parts: list[bytes], answer: OperationAnswer) -> int:
             tag, body = b"\x1a", [_delete_body(answer)]
         parts += body
         size = sum(map(len, body))
-    revision = b"\x18" + varint(answer.revision) if answer.revision else b""
-    header = b"\x0a" + varint(len(revision)) + revision
+    header = _inner_header(answer.revision)
     head = tag + varint(len(header) + size) + header
     parts[at] = b"\x1a" + varint(len(head) + size) + head
     return len(parts[at]) + size
+
+
+@lru_cache(maxsize=4)
+def _inner_header(revision: int) -> bytes:
+    """Return the header of an answer in a transaction; its answers share a few revisions."""
+    field = _number(3, revision)
+    return b"\x0a" + varint(len(field)) + field
 
 
 def _permission(permission: Permission) -> bytes:

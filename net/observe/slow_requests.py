@@ -27,6 +27,8 @@ from net.pb import rpc_pb2
 LINES_MAX: Final = 10
 WINDOW_MS: Final = 1_000
 SUMMARY_CHARS_MAX: Final = 2_048
+PARSED_BYTES_MAX: Final = 4 << 20
+"""A longer request is not described: parsing it copies its keys and values twice."""
 _VALUES: Final = frozenset({"value", "password", "hashedPassword", "blob"})
 
 _REQUESTS: Final[Mapping[str, type[Message]]] = {
@@ -129,6 +131,8 @@ def summary(path: str, request: bytes) -> str:
     kind = _REQUESTS.get(path)
     if kind is None:
         return ""
+    if len(request) > PARSED_BYTES_MAX:
+        return f"size:{len(request)}"
     message = kind()
     try:
         message.ParseFromString(request)

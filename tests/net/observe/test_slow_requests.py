@@ -105,6 +105,10 @@ def test_only_the_beginning_of_a_large_request_is_described() -> None:
     assert sum(each.callcount for each in profile.getstats()) < 2 * len(reads)
 
 
+def test_a_request_of_many_megabytes_is_described_by_its_size() -> None:
+    assert summary("/etcdserverpb.KV/Put", bytes(5_000_000)) == "size:5000000"
+
+
 def test_a_long_request_is_cut() -> None:
     data = rpc_pb2.PutRequest(key=b"k" * 10_000).SerializeToString()
     text = summary("/etcdserverpb.KV/Put", data)
