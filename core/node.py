@@ -3,15 +3,14 @@
 It admits commands, holds reads until they are linearizable, applies the log, answers clients,
 notifies watchers, and decides lease expiry. It composes the other modules and adds only the order
 of their calls. `work` does one bounded slice of background work: watch catch-up first, then long
-reads, then freeing after a compaction, then deltas of superseded versions.
+reads and postponed requests, then freeing after a compaction, then deltas of superseded versions.
 
 INV-APPLY-ONCE: an index is applied once, in order. INV-REPLY-AFTER-COMMIT: a command is answered
 when it is applied, and it is applied when the log has it durably.
 """
 
-from collections.abc import Callable, Sequence
-from itertools import repeat
-from operator import itemgetter
+from collections.abc import Sequence
+from itertools import chain, repeat
 
 from core.apply.agreement import MARK_EVERY, Agreement, Mark
 from core.apply.auth import AuthChanged, TokenIssued
@@ -82,7 +81,6 @@ from core.mvcc.listing import is_long
 from core.mvcc.quota import cost_of
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
-from core.mvcc.weight import is_light
 from core.requests.admission import Admission, change_refusal, is_harmless, needs_no_look
 from core.requests.leader_requests import ForwardedRequests, is_for_leader
 from core.requests.local_queries import answer_query, is_local
@@ -93,7 +91,6 @@ from core.requests.timeouts import RequestTimeouts, TimedOut
 from core.watch.hub import WatchHub, WatchInput
 
 _NO_CLIENT = object()
-_size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
 HAND_OVER_AGAIN_MS = 1_000
 
 
@@ -186,11 +183,11 @@ class Node:
         return effects
 
     def begin_reads(self) -> Sequence[Effect]:
-        """Begin one ReadIndex round for the reads gathered since the last call.
+        """Begin one ReadIndex round for the reads gathered since the last call, once a turn.
 
         Without a leader the rounds wait here, until there is one or their reads time out.
         """
-        reads = self._pending_reads
+        reads, self._admission.reads.turn_work = self._pending_reads, 0
         if not reads.has_new():
             return ()
         numbers = reads.begin(has_leader=not self._timeouts.wants_leader())
@@ -202,9 +199,14 @@ class Node:
         Without `scrubs` it frees nothing that a compaction has made invisible.
         """
         state = self.state
+        late = self._admission.refusals(self.now_ms)
+        released = [*chain(*map(self.step, self._admission.writes.release()))]
+        self._effects += late + released
         if self.hub.unsynced:
             self.hub.catch_up(state)
         self._effects += self._long_reads.step(state, self.counts)
+        for asked in self._admission.reads.release():
+            self._answer(asked)
         if scrubs and not is_scrubbed(state):
             self._scrub()
         elif state.change_count >= state.deltas.due_at:
@@ -226,7 +228,7 @@ class Node:
         state = self.state
         if state.change_count >= state.deltas.due_at or (scrubs and not is_scrubbed(state)):
             return True
-        return self._long_reads.has_work() or self.hub.has_work()
+        return self._long_reads.has_work() or self.hub.has_work() or self._admission.has_work()
 
     @property
     def is_scrub_awaited(self) -> bool:
@@ -279,17 +281,19 @@ class Node:
             self._offer(token, command)
 
     def _offer(self, token: object, command: Command) -> None:
-        """Propose a client's command, unless it would become too much."""
-        sequence = self._sequence + 1
-        failure = None
-        if not is_harmless(plain(command)):
+        """Propose a client's command, unless it has to wait its turn, or would become too much."""
+        sequence, failure = self._sequence + 1, None
+        if not is_harmless(command.command if type(command) is AuthenticatedCommand else command):
+            if self._admission.postpones_write(token, command, self.now_ms):
+                return
             failure = self._admission.admit(self.state, command, self.counts, sequence)
         if failure is None:
             payload = encode((self.config.origin, sequence), command)
             if len(payload) <= PACK_BYTES_MAX or (
                 len(payload) <= COMMAND_BYTES_MAX and self.may_propose_long
             ):
-                self._waiting[self.propose(command, None, payload)] = token
+                self._sequence, self._waiting[sequence] = sequence, token
+                self._effects.append(new(Propose, (sequence, payload, command)))
                 return
         self._effects.append(Reply(token, failure or errors.REQUEST_TOO_LARGE))
 
@@ -302,14 +306,7 @@ class Node:
 
     def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
         """Whether these commands are far from every limit, and may come as `CommandsReceived`."""
-        largest = max(map(_size_bytes, commands))
-        room = self.config.quota_bytes - self.state.resident_bytes
-        return (
-            len(self._waiting) + len(commands) <= PROPOSALS_WAITING_MAX
-            and room > GROWTH_PER_BYTE_MAX * largest + GROWTH_PER_BYTE_MAX
-            and largest <= self.config.request_bytes_max
-            and needs_no_look(self.state, commands, largest)
-        )
+        return needs_no_look(self.state, self.config, commands, len(self._waiting))
 
     def on_commands(self, given: inputs.CommandsReceived) -> None:
         tokens, commands, _ = zip(*given.commands, strict=True)
@@ -351,11 +348,11 @@ class Node:
             self._alarm_proposed = True
             self.propose(AlarmSet(*alarm, raised=True))
 
-    def propose(self, command: Command, change: Change | None = None, payload: bytes = b"") -> int:
-        """Propose a command with the next sequence number. `payload`: its bytes, if known."""
+    def propose(self, command: Command, change: Change | None = None) -> int:
+        """Propose a command with the next sequence number."""
         self._sequence += 1
         sequence = self._sequence
-        payload = payload or encode((self.config.origin, sequence), command)
+        payload = encode((self.config.origin, sequence), command)
         if change is None:
             self._effects.append(new(Propose, (sequence, payload, command)))
         else:
@@ -461,8 +458,7 @@ class Node:
             self._waiting.pop(name.sequence, None) if name.origin == self.config.origin else None
         )
         reads = token is not None and (
-            type(write) is not Txn
-            or is_light(write)
+            name.sequence not in self._admission.writes.proposed
             or self._admission.may_read(self.state, write, self.counts)
         )
         applied = apply(self.state, command, index, term, self.counts, reads)
@@ -577,6 +573,8 @@ class Node:
         match query:
             case Range() if is_long(state, query, self.counts):
                 self._long_reads.open_listing(state, token, query)
+                return
+            case Txn() if self._admission.postpones_read(state, asked, query, self.now_ms):
                 return
             case Txn() if heavy := self._admission.txn_refusal(state, query, self.counts):
                 answer = heavy
@@ -720,6 +718,7 @@ class Node:
         self.now_ms = self.membership.now_ms = given.now_ms
         if self.config.request_timeout_ms:
             self._time_out(given.now_ms)
+        self._effects += self._admission.refusals(given.now_ms)
         due = self.lessor.tick(given.now_ms, self.state.leases)
         for lease in due:
             command = LeaseExpire(lease.id, self.leading_term, lease.generation)

@@ -15,9 +15,14 @@ TXN_KEYS_MAX = 500_000
 """Keys that the compares and reads of a transaction may visit beyond two passes over the store."""
 TXN_ANSWER_BYTES_MAX = 64 << 20
 """Bytes that the reads of a transaction may return beyond the size of the store."""
-KEPT_BYTES_MAX = 64 << 20
-"""Values that a member's puts under way store once more: `ignore_value` names one in a few bytes,
-and the quota sees it only when it is applied."""
+TURN_WORK_MAX = 65_536
+"""Work of costly requests under way at which further ones wait: about 0.1 s. It is also 64 MiB of
+values that `ignore_value` stores once more, which the quota sees only when they are applied."""
+PART_WORK = 16
+"""The work of a compare or an operation. That of a visited key, and of a copied KiB, is 1."""
+POSTPONED_BYTES_MAX = 256 << 20
+POSTPONED_MS_MAX = 7_000
+"""Memory and time for which costly requests wait; then they are refused: "too many requests"."""
 ANSWER_BYTES_MAX = (1 << 31) - 1
 """The longest message that etcd sends."""
 REQUEST_BYTES_MAX = 1_572_864

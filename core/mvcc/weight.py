@@ -10,12 +10,13 @@ return so many keys that their size matters.
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from itertools import accumulate
+from itertools import accumulate, chain
 
 from core.model.errors import Failure
 from core.model.keys import span_end
 from core.model.limits import (
     ANSWER_BYTES_MAX,
+    PART_WORK,
     REQUEST_BYTES_MOST,
     TXN_ANSWER_BYTES_MAX,
     TXN_KEYS_MAX,
@@ -25,6 +26,9 @@ from core.model.records import Version
 from core.mvcc.ranges import PageCounts, fetch_limit, read
 from core.mvcc.state import State
 from core.mvcc.superseded import framed_size
+
+_PART_BYTES = 256
+"""The memory of a parsed compare or operation without its keys and value."""
 
 
 def is_light(txn: Txn) -> bool:
@@ -38,12 +42,31 @@ def is_light(txn: Txn) -> bool:
     return True
 
 
-def kept_bytes(state: State, op: Operation) -> int:
-    """Return the size of the values that puts with `ignore_value` store once more."""
-    if type(op) is Txn:
-        return max(sum(kept_bytes(state, each) for each in ops) for ops in (op.success, op.failure))
-    kept = state.index.live.get(op.key) if type(op) is Put and op.ignore_value else None
-    return 0 if kept is None else kept.value_size
+def work_of(state: State, op: Put | Txn, put_bytes_max: int) -> int:
+    """Return about how much work a request is, with both branches: see `PART_WORK`.
+
+    A value that `ignore_value` keeps counts as the largest put, since one may come before it.
+    """
+    branch = _Branch(state, (), (op,))
+    live, keys, size_bytes = state.index.live, branch.compared(), 0
+    for key in branch.kept:
+        size_bytes += max(put_bytes_max, live[key].value_size if key in live else 0)
+    for query in branch.reads:
+        if query.range_end or query.revision > 0:
+            visited = branch.visited(query)
+            keys += visited
+            copied_bytes = 0 if query.count_only else _copied_keys(query, visited) * put_bytes_max
+            size_bytes += min(copied_bytes, state.resident_bytes)
+        elif query.key in live:
+            size_bytes += live[query.key].value_size
+    return branch.parts * PART_WORK + keys + (size_bytes >> 10)
+
+
+def memory_bytes(part: Operation | Compare) -> int:
+    """Return about how much memory a parsed request holds."""
+    if type(part) is Txn:
+        return _PART_BYTES + sum(map(memory_bytes, chain(*part)))
+    return _PART_BYTES + sum(len(each) for each in part if type(each) is bytes)
 
 
 def is_too_heavy(
@@ -73,23 +96,27 @@ def is_too_heavy(
 class _Branch:
     """The parts of one branch, at all depths. A read may also find what the branch puts."""
 
-    __slots__ = ("_compares", "_put_bytes", "_put_keys", "_state", "reads")
+    __slots__ = ("_compares", "_put_bytes", "_put_keys", "_state", "kept", "parts", "reads")
 
     def __init__(self, state: State, compares: Sequence[Compare], ops: Sequence[Operation]) -> None:
         self.reads: list[Range] = []
+        self.kept: list[bytes] = []
+        """The keys of puts with `ignore_value`."""
         self._state = state
         self._compares = list(compares)
         puts: list[Put] = []
         waiting = list(ops)
-        while waiting:
-            op = waiting.pop()
+        for op in waiting:  # It grows meanwhile.
             if type(op) is Range:
                 self.reads.append(op)
             elif type(op) is Put:
                 puts.append(op)
+                if op.ignore_value:
+                    self.kept.append(op.key)
             elif type(op) is Txn:
                 self._compares += op.compares
                 waiting += (*op.success, *op.failure)
+        self.parts = len(waiting) + len(self._compares)
         puts = sorted(puts) if self.reads else []
         self._put_keys = [put.key for put in puts]
         self._put_bytes = [0, *accumulate(len(put.key) + len(put.value) for put in puts)]
@@ -119,6 +146,9 @@ class _Branch:
         if query.count_only:
             return 0
         first, last = self._puts_in(query)
+        if not (query.range_end or query.revision > 0 or query.keys_only or last > first):
+            found = self._state.index.live.get(query.key)  # There may be 40,000 of these.
+            return 0 if found is None else framed_size(found)
         versions = self._found(query, counts)
         # An old version may have to be restored from a delta, even for its key.
         if query.keys_only and query.revision <= 0:

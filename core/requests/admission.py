@@ -14,15 +14,17 @@ from core.apply.machine import plain
 from core.auth.commands import RoleGrantPermission, UserGrantRole
 from core.auth.permissions import refusal
 from core.auth.users import escaped_size, user_row
-from core.events.inputs import CommandReceived
+from core.events.effects import Reply
+from core.events.inputs import CommandReceived, QueryReceived
 from core.model.checks import check_member
 from core.model.errors import REQUEST_TOO_LARGE, TOO_MANY_REQUESTS, TXN_READS_TOO_MUCH, Failure
 from core.model.limits import (
     ALARMS_MAX,
     AUTH_ROW_BYTES_MAX,
     ENCODED_PER_BYTE_MAX,
-    KEPT_BYTES_MAX,
+    GROWTH_PER_BYTE_MAX,
     PACK_BYTES_MAX,
+    PROPOSALS_WAITING_MAX,
 )
 from core.model.operations import (
     AlarmSet,
@@ -36,20 +38,34 @@ from core.model.operations import (
     Put,
     Txn,
 )
+from core.model.settings import NodeConfig
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
-from core.mvcc.weight import is_light, is_too_heavy, kept_bytes
+from core.mvcc.weight import is_light, is_too_heavy, work_of
+from core.requests.pacing import Pacer
 
 _LINE_BYTES = 16
 """What a line of a role or user has beside its names and keys."""
 _NEVER_REFUSED = frozenset((DeleteRange, LeaseGrant, LeaseRevoke))
 """Frequent commands to which `Admission` has no objection."""
 _command: Callable[[CommandReceived], Command] = itemgetter(1)
+_size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
 
 
-def needs_no_look(state: State, received: Sequence[CommandReceived], largest_bytes: int) -> bool:
-    """Whether all these commands fit a pack, are permitted, and would pass `Admission`."""
-    if largest_bytes * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX:
+def needs_no_look(
+    state: State, config: NodeConfig, received: Sequence[CommandReceived], waiting: int
+) -> bool:
+    """Whether all these commands are far from every limit, permitted, and harmless.
+
+    `waiting`: the number of proposals without an outcome.
+    """
+    largest = max(map(_size_bytes, received))
+    if (
+        waiting + len(received) > PROPOSALS_WAITING_MAX
+        or config.quota_bytes - state.resident_bytes <= GROWTH_PER_BYTE_MAX * (largest + 1)
+        or largest > config.request_bytes_max
+        or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX
+    ):
         return False
     commands: Iterable[Command] = map(_command, received)
     if state.auth.enabled:
@@ -60,10 +76,21 @@ def needs_no_look(state: State, received: Sequence[CommandReceived], largest_byt
 
 
 def is_harmless(command: Command) -> bool:
-    """Whether a command passes `Admission` at any state."""
+    """Whether a command passes `Admission` at any state, and is too cheap to be paced."""
     if type(command) is Put:
         return not command.ignore_value
-    return is_light(command) if type(command) is Txn else type(command) in _NEVER_REFUSED
+    if type(command) is not Txn:
+        return type(command) in _NEVER_REFUSED
+    compares, success, failure = command
+    if len(compares) > 1 or len(success) > 1 or len(failure) > 1:
+        return False
+    for part in compares + success + failure:  # hot path
+        if isinstance(part, Put):
+            if part.ignore_value:
+                return False
+        elif isinstance(part, Txn) or part.range_end:
+            return False
+    return True
 
 
 def change_refusal(command: MembersChange) -> Failure | None:
@@ -99,24 +126,50 @@ class _UnderWay:
 class Admission:
     """The limits of one member that depend on the state."""
 
-    __slots__ = ("_grants", "_kept", "_put_bytes_max")
+    __slots__ = ("_grants", "_put_bytes_max", "reads", "writes")
 
     def __init__(self, put_bytes_max: int, waiting: Container[int]) -> None:
         """`waiting`: the sequence numbers of this member's proposals without an outcome."""
         self._put_bytes_max = put_bytes_max
         self._grants = _UnderWay(waiting)
-        self._kept = _UnderWay(waiting)
+        self.writes = Pacer[CommandReceived](waiting)
+        self.reads = Pacer[QueryReceived]()
+        """A line of their own: a member without a quorum still answers serializable reads."""
+
+    def postpones_write(self, token: object, command: Command, now_ms: int) -> bool:
+        """Whether a command that is not harmless has to wait for `writes` to release it."""
+        write = plain(command)
+        # With the largest size, the quota is looked at again when it is released.
+        again = CommandReceived(token, command, self._put_bytes_max)
+        return isinstance(write, Put | Txn) and not self.writes.lets_in(again, write, now_ms)
+
+    def postpones_read(self, state: State, asked: QueryReceived, txn: Txn, now_ms: int) -> bool:
+        """Whether a transaction that only reads has to wait for `reads` to release it."""
+        if is_harmless(txn):
+            return False
+        if not self.reads.lets_in(asked, txn, now_ms):
+            return True
+        self.reads.count(work_of(state, txn, self._put_bytes_max))
+        return False
+
+    def has_work(self) -> bool:
+        """Whether a postponed request is due."""
+        return self.writes.is_due() or self.reads.is_due()
+
+    def refusals(self, now_ms: int) -> list[Reply]:
+        """Answer the postponed requests that may not wait any longer."""
+        return [*self.writes.refusals(now_ms), *self.reads.refusals(now_ms)]
 
     def admit(
         self, state: State, command: Command, counts: PageCounts, sequence: int
     ) -> Failure | None:
         """Return why a command is refused; None if it may be proposed with this sequence."""
         command = plain(command)
-        if type(command) is Txn:
-            heavy = self.txn_refusal(state, command, counts)
-            return heavy or self._admit_kept(state, command, sequence)
-        if type(command) is Put:
-            return self._admit_kept(state, command, sequence)
+        if isinstance(command, Put | Txn):
+            heavy = self.txn_refusal(state, command, counts) if type(command) is Txn else None
+            work = work_of(state, command, self._put_bytes_max)
+            self.writes.count(work, None if heavy else sequence)
+            return heavy
         if type(command) is AlarmSet:
             is_new = command.raised and (command.member, command.kind) not in state.alarms
             return TOO_MANY_REQUESTS if is_new and len(state.alarms) >= ALARMS_MAX else None
@@ -136,13 +189,11 @@ class Admission:
             return None
         return TXN_READS_TOO_MUCH
 
-    def may_read(self, state: State, txn: Txn, counts: PageCounts) -> bool:
-        """Whether the reads of an admitted transaction are still within the limits."""
-        return not is_too_heavy(state, txn, counts, self._put_bytes_max, compares=False)
-
-    def _admit_kept(self, state: State, write: Put | Txn, sequence: int) -> Failure | None:
-        size_bytes = kept_bytes(state, write)
-        return self._kept.admit(sequence, size_bytes, KEPT_BYTES_MAX) if size_bytes else None
+    def may_read(self, state: State, write: Put | Txn, counts: PageCounts) -> bool:
+        """Whether the reads of an admitted write are still within the limits."""
+        if isinstance(write, Put) or is_light(write):
+            return True
+        return not is_too_heavy(state, write, counts, self._put_bytes_max, compares=False)
 
     def _admit_grant(self, row_bytes: int, names: bytes, sequence: int) -> Failure | None:
         added_bytes, room_bytes = escaped_size(names) + _LINE_BYTES, AUTH_ROW_BYTES_MAX - row_bytes

@@ -74,6 +74,11 @@ class Credentials:
         self._node = node
         self._log = log
 
+    @property
+    def are_needed(self) -> bool:
+        """Whether auth is enabled."""
+        return self._node.state.auth.enabled
+
     def identify(
         self, owner: object, headers: Mapping[bytes, bytes]
     ) -> Identity | Failure | Unapplied:

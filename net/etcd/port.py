@@ -64,6 +64,8 @@ INPUTS_PER_TURN = 256
 
 Many clients that reconnect at once send more; the remaining connections are read in the next turn.
 """
+PARSED_BYTES_MAX = 64 << 10
+"""The same for bytes of unusual transactions: 10,000 operations at most, and one more request."""
 
 ClientConnection = Connection[Method]
 
@@ -249,7 +251,8 @@ class ClientPort:
     @property
     def is_full(self) -> bool:
         """Whether clients have sent enough requests for one turn."""
-        return len(self._services.inputs) >= INPUTS_PER_TURN
+        services = self._services
+        return len(services.inputs) >= INPUTS_PER_TURN or services.parsed_bytes >= PARSED_BYTES_MAX
 
     def http1(self, request: Http1Request, peer: PeerInfo) -> Http1Response | Http1Pending | None:
         """Answer health, metrics and version."""
@@ -438,7 +441,7 @@ class ClientPort:
         inputs += self._done
         self._done = []
         inputs += services.inputs
-        services.inputs = []
+        services.inputs, services.parsed_bytes = [], 0
         if self._cluster.inputs:
             inputs += self._cluster.inputs
             self._cluster.inputs = []

@@ -169,6 +169,8 @@ class Services:
         """
         self.refusal: Failure | None = None
         """Why this member serves no data at all, if it does not; `refuse_clients` sets it."""
+        self.parsed_bytes = 0
+        """The size of the unusual transactions among `inputs`, which are slow to parse."""
         self.credentials: Credentials | None = None
         """Identifies clients while auth is enabled."""
         self._held: list[_Held] = []
@@ -391,6 +393,8 @@ class Services:
         if failure := credentials.keyless_refusal(who):
             call.fail(failure)
         else:
+            # This turn may have disabled auth, and so ended the token.
+            self.credentials = credentials if credentials.are_needed else None
             self._begin(method, call, message)
 
     def _begin_signed(
@@ -596,6 +600,7 @@ class Services:
         """KV.Txn. A read-only transaction does not enter the log."""
         command = decode_txn(message)
         if command is None:
+            self.parsed_bytes += len(message)
             request, parts_max = pb.TxnRequest.FromString(message), self._txn_parts_max
             # A part takes two bytes at least.
             if len(message) > 2 * parts_max and decode.has_more_parts(request, parts_max):

@@ -666,7 +666,8 @@ class Driver:
         self._perform(effects, now_ms)
         if self._outbox.asked:
             self._outbox.tell(self._io)
-        self._had_work = node.has_work(scrubs=scrubs)
+        # Commands that the work has proposed need the next turn too.
+        self._had_work = node.has_work(scrubs=scrubs) or Propose in map(type, effects)
         if self._had_work:
             return now_ms
         self._had_work = not is_scrubbed(state)

@@ -414,6 +414,9 @@ class Connection(Generic[M]):
             else:
                 work += _work_of(kind, length, len(self.streams))
                 self._other(kind, flags, stream_id & STREAM_ID_MAX, data[start:at])
+            if inbound.passed_bytes:
+                # A few bytes can end many long requests, and each has to be parsed.
+                work, inbound.passed_bytes = work + (inbound.passed_bytes >> 8), 0
         if work >= work_max and not self.closing:
             self.has_more = at < end or inbound.unfinished is not None
         return at

@@ -45,7 +45,7 @@ class Inbound(Generic[M]):
 
     __slots__ = (
         "_connection", "_endings", "_granted_bytes", "_handler", "_message_bytes_max", "_out",
-        "_partial_bytes", "_waiting", "unfinished", "window",
+        "_partial_bytes", "_waiting", "passed_bytes", "unfinished", "window",
     )  # fmt: skip
 
     def __init__(
@@ -66,6 +66,8 @@ class Inbound(Generic[M]):
         self._granted_bytes = 0
         self._waiting: dict[int, Stream[M]] = {}
         """Streams that wait for a grant, in order of arrival."""
+        self.passed_bytes = 0
+        """The size of the requests that were passed on, until the connection counts it as work."""
         self.unfinished: Stream[M] | None = None
         """The stream whose last frame has messages left for the next `feed`."""
 
@@ -154,6 +156,7 @@ class Inbound(Generic[M]):
             message = stream.held
             self.released(stream)
             self._connection.messages_in += 1
+            self.passed_bytes += len(message)
             self._handler.request(self._connection, stream, message)
 
     def released(self, stream: Stream[M]) -> None:

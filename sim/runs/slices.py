@@ -11,7 +11,7 @@ from functools import partial
 from core import node
 from core.lease import lessor, listing as lease_listing
 from core.mvcc import changelog, compaction, hashing, listing, loading, ranges, streaming
-from core.requests import long_reads
+from core.requests import long_reads, pacing
 from core.watch import hub, range_map
 from net.etcd import port
 from net.event_loop import proposals
@@ -44,6 +44,7 @@ def _limits(size: int) -> Iterator[tuple[object, str, object]]:
     yield ranges, "PAGE_COUNTS_KEPT", size
     yield long_reads, "hash_step", partial(hashing.hash_step, keys=4 * size)
     yield node, "scrub_step", partial(compaction.scrub_step, revisions=size)
+    yield pacing, "TURN_WORK_MAX", 20 * size
     shift = size.bit_length()
     yield changelog, "CHANGE_CHUNK_REVISIONS", 1 << shift
     yield changelog, "_SHIFT", shift

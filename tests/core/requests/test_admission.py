@@ -161,6 +161,8 @@ def test_no_member_proposes_more_than_a_follower_takes(monkeypatch: pytest.Monke
         (Put(b"k"), limits.PACK_BYTES_MAX // 9, False),
         (txn(Put(b"k"), ALL), 100, False),
         (txn(txn(Put(b"k"))), 100, False),
+        (Txn((Compare(0, 2, b"k", b"l", 0),), (Put(b"k"),), ()), 100, False),
+        (Txn((), (Put(b"k"),), (ALL,)), 100, False),
         (AlarmSet(1, 1, True), 100, False),
         (Put(b"k", ignore_value=True), 100, False),
         (txn(Put(b"k", ignore_value=True)), 100, False),
@@ -223,21 +225,6 @@ def test_values_above_the_members_own_limit_weigh_what_they_have(low: World) -> 
     low.others(Put(b"large", bytes(100_000)))
     found = [low.offer(txn(Put(b"a"), *[Range(b"large")] * count)) for count in (3, 5)]
     assert found == [PROPOSED, errors.TXN_READS_TOO_MUCH]
-
-
-KEEP = Put(b"k0001", ignore_value=True)
-
-
-@pytest.mark.parametrize("command", [KEEP, txn(KEEP), Txn((), (), (txn(KEEP), Put(b"a")))])
-def test_values_that_puts_under_way_keep_are_bounded(
-    low: World, command: Command, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(admission, "KEPT_BYTES_MAX", 2_500)
-    found = [low.offer(each) for each in (command, command, command, Put(b"k0001"))]
-    assert found == [PROPOSED, PROPOSED, errors.TOO_MANY_REQUESTS, PROPOSED]
-    low.commit()
-    more = txn(*(Put(b"k%04d" % number, ignore_value=True) for number in range(50)))
-    assert low.offer(more) == PROPOSED
 
 
 def test_pages_and_counts_weigh_what_they_return(low: World) -> None:

@@ -3,8 +3,11 @@
 import attrs
 import pytest
 
+from core.apply.machine import apply
+from core.auth.commands import AuthDisable
 from core.model import limits
 from core.model.codec import encode
+from core.model.operations import AuthenticatedCommand
 from net.etcd import decode
 from net.pb import auth_pb2, rpc_pb2 as pb
 from tests.net.etcd.test_auth import BAD_TOKEN, DENIED, NO_USER, log_in, root, world
@@ -96,3 +99,38 @@ def test_a_change_of_users_has_the_limit_of_a_write(world: GrpcWorld, root: Clie
     node = world.inner.node
     node.config = attrs.evolve(node.config, request_bytes_max=99)
     assert root.refused(AUTH + "RoleAdd", auth_pb2.AuthRoleAddRequest(name="r" * 99)) == TOO_LARGE
+
+
+def test_a_long_transaction_that_waits_for_the_member_passes_once_auth_is_disabled(
+    world: GrpcWorld, root: Client
+) -> None:
+    client = world.connect()
+    log_in(client, "ann", "pass")
+    stream = client.begin(KV + "Txn")
+    client.send(stream, nested(60, 60), ended=True)
+    node = world.inner.node
+    disable = AuthenticatedCommand("root", node.state.auth.revision, AuthDisable())
+    node.note_facts(apply(node.state, disable, 0, 0, node.counts))
+    world.settle()
+    assert client.streams[stream].status == (0, "")
+
+
+def test_a_turn_reads_no_further_connection_after_a_long_transaction(world: GrpcWorld) -> None:
+    client, found = world.connect(), []
+    for request in (nested(40, 40), nested(100, 28), nested(100, 28), nested(100, 28)):
+        client.send(client.begin(KV + "Txn"), request, ended=True)
+        found.append(world.port.is_full)
+    world.turn()
+    assert [*found, world.port.is_full] == [False, False, False, True, False]
+
+
+def test_writes_that_had_to_wait_are_proposed_without_further_input(world: GrpcWorld) -> None:
+    client = world.connect()
+    streams = [client.begin(KV + "Txn") for _ in range(3)]
+    for stream in streams:
+        client.send(stream, nested(65, 63), ended=True)
+    # As the reactor: it runs a turn when that is due, or when a sync has ended.
+    while world.port.turn(world.now_ms) <= world.now_ms or world.syncer._wanted:
+        pass
+    client.hear()
+    assert [client.streams[each].status for each in streams] == [(0, "")] * 3

@@ -52,6 +52,19 @@ def test_requests_that_are_fed_one_by_one_are_taken_at_once() -> None:
         assert (streams_of(peer, "request")[-1], peer.connection.has_more) == (each, False)
 
 
+def test_long_requests_that_end_together_are_taken_one_a_feed() -> None:
+    peer, ids, whole = Peer(), (3, 5, 7), prefixed(bytes(70_000))
+    for each in ids:
+        pieces = (whole[at : at + 14_000] for at in range(0, len(whole), 14_000))
+        peer.say(headers(each, block()), *(frame(DATA, 0, each, piece) for piece in pieces))
+    peer.connection.feed(b"".join(frame(DATA, END_STREAM, each, b"") for each in ids), peer.now_ms)
+    taken = [streams_of(peer, "request")]
+    while peer.connection.has_more:
+        peer.connection.feed(b"", peer.now_ms)
+        taken.append(streams_of(peer, "request"))
+    assert taken == [[3], [3, 5], [3, 5, 7]]
+
+
 def test_a_frame_of_a_thousand_messages_is_taken_in_pieces() -> None:
     peer = Peer()
     peer.say(headers(3, block(WATCH)))

@@ -1,0 +1,92 @@
+"""Lets costly requests into a member's turns a few at a time, so that their pauses do not add up.
+
+The limits of admission hold for one transaction. But a pack is applied in one turn, and so are the
+reads of one ReadIndex round. Once the requests under way amount to `TURN_WORK_MAX`, further costly
+ones wait in the order of their arrival, while all others pass.
+"""
+
+from collections import deque
+from collections.abc import Container, Iterator
+from typing import Generic, NamedTuple, TypeVar
+
+from core.events.effects import Reply
+from core.events.inputs import CommandReceived, QueryReceived
+from core.model.errors import TOO_MANY_REQUESTS
+from core.model.limits import POSTPONED_BYTES_MAX, POSTPONED_MS_MAX, TURN_WORK_MAX
+from core.model.operations import Put, Txn
+from core.mvcc.weight import memory_bytes
+
+R = TypeVar("R", CommandReceived, QueryReceived)
+
+
+class _Postponed(NamedTuple, Generic[R]):
+    request: R
+    size_bytes: int
+    since_ms: int
+
+
+class Pacer(Generic[R]):
+    """One line of requests. Work is in the unit of `core.mvcc.weight.work_of`."""
+
+    __slots__ = (
+        "_is_releasing", "_line", "_line_bytes", "_proposed_work", "_waiting", "proposed",
+        "turn_work",
+    )  # fmt: skip
+
+    def __init__(self, waiting: Container[int] = ()) -> None:
+        """`waiting`: the sequence numbers of this member's proposals without an outcome."""
+        self.proposed: dict[int, int] = {}
+        """The work of proposals by sequence number; it has all that are under way."""
+        self._waiting = waiting
+        self._proposed_work = 0
+        self.turn_work = 0
+        """The work done without a proposal since the last release, or since a turn began."""
+        self._line: deque[_Postponed[R]] = deque()
+        self._line_bytes = 0
+        self._is_releasing = False
+
+    def is_due(self) -> bool:
+        """Whether a request that waits may begin, or takes too much memory."""
+        return bool(self._line) and (self._line_bytes > POSTPONED_BYTES_MAX or self._has_room(0))
+
+    def lets_in(self, request: R, content: Put | Txn, now_ms: int) -> bool:
+        """Whether a request may begin now. If not, it waits for `release` or `refusals`."""
+        if self._is_releasing or (not self._line and self._has_room(self.turn_work)):
+            return True
+        size_bytes = memory_bytes(content)
+        self._line.append(_Postponed(request, size_bytes, now_ms))
+        self._line_bytes += size_bytes
+        return False
+
+    def count(self, work: int, sequence: int | None = None) -> None:
+        """Count the work of a request that has begun; of a proposal, until it has an outcome."""
+        if sequence is None:
+            self.turn_work += work
+        else:
+            self._proposed_work += work - self.proposed.get(sequence, 0)
+            self.proposed[sequence] = work
+
+    def release(self) -> Iterator[R]:
+        """Yield the requests of a new turn. The caller takes in each anew, before the next."""
+        self.turn_work, self._is_releasing = 0, True
+        while self._line and self._has_room(self.turn_work):
+            yield self._left(self._line.popleft())
+        self._is_releasing = False
+
+    def refusals(self, now_ms: int) -> Iterator[Reply]:
+        """Answer the requests that have waited too long, and the newest beyond the memory."""
+        line = self._line
+        while line and now_ms - line[0].since_ms >= POSTPONED_MS_MAX:
+            yield Reply(self._left(line.popleft()).token, TOO_MANY_REQUESTS)
+        while self._line_bytes > POSTPONED_BYTES_MAX:
+            yield Reply(self._left(line.pop()).token, TOO_MANY_REQUESTS)
+
+    def _left(self, postponed: _Postponed[R]) -> R:
+        self._line_bytes -= postponed.size_bytes
+        return postponed.request
+
+    def _has_room(self, turn_work: int) -> bool:
+        if self._proposed_work >= TURN_WORK_MAX:
+            for sequence in [each for each in self.proposed if each not in self._waiting]:
+                self._proposed_work -= self.proposed.pop(sequence)
+        return max(turn_work, self._proposed_work) < TURN_WORK_MAX
