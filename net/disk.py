@@ -190,6 +190,10 @@ class Disk(Protocol):
 
     def unlink(self, path: str) -> None: ...
 
+    def remove_directory(self, path: str) -> None:
+        """Delete an empty directory."""
+        ...
+
     def list_directory(self, path: str) -> list[str]:
         """Return the names in a directory, sorted."""
         ...
@@ -339,6 +343,9 @@ class RealDisk:
 
     def unlink(self, path: str) -> None:
         os.unlink(path)
+
+    def remove_directory(self, path: str) -> None:
+        os.rmdir(path)
 
     def list_directory(self, path: str) -> list[str]:
         return sorted(os.listdir(path))

@@ -1,26 +1,31 @@
-"""Accepts or rejects data directories: Raft's guarantees hold for one disk, not for a name.
+"""Which data directory counts as a member: Raft's guarantees hold for one disk, not for a name.
 
 A member's disk may be lost, exchanged, or restored from a copy, while its flags stay the same. So
 each data directory draws an *incarnation* at its first start, and quorums count pairs of member id
-and incarnation. The replicated member table names the incarnation of each member; this file
-compares the greeting of a member with it.
+and incarnation. The replicated member table names the incarnation of each member; `judge` compares
+the greeting of a member with it.
 
-A member that comes back with an empty disk has a new incarnation, and waits. Once the old one was
-silent for ten election timeouts, the leader names the new one in the log, as a member without a
-vote. It gets its vote back when it has caught up (`core.cluster.pending_change`).
+INV-GREETING-POSTPONES: every verdict but COUNTS means "not now", and the next greeting is judged
+anew. Only a committed entry replaces a directory: the leader names an `applicant` in the log once
+the old directory was silent for ten election timeouts (`core.cluster.pending_change`).
+`core.cluster.conduct` says what a member does with the verdicts on its own directory.
 
-Pure: values and one decision. INV-INCARNATION-COUNTED: a pair that is not accepted gets no
-connection, so none of its votes, terms, acknowledgements and read confirmations reaches an engine.
+INV-EVIDENCE-FRESH: a claim answers a challenge. Facts that grow with time (acknowledged and
+committed entries, starts) are compared with what the judge knew before it sent that challenge.
+
+INV-INCARNATION-COUNTED: a pair that is not accepted gets no connection, so none of its votes,
+terms, acknowledgements and read confirmations reaches an engine.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from enum import IntEnum
 from typing import NamedTuple
 
+from core.cluster.landmarks import Landmark, differ
 from core.model.members import Member
 
 LIVES_MAX = 256
-"""How many of its starts a member can name: more than another member ever misses in a row."""
+"""How many of its starts a member names in a greeting."""
 
 NO_MEMBER = 0, 2**64 - 1
 """`Claim.names_you` of a sender whose member table lacks the receiver: it was removed, perhaps in
@@ -40,11 +45,14 @@ class Standing(IntEnum):
 
 
 class Claim(NamedTuple):
-    """What a member reports about its data directory when it greets another."""
+    """What a member reports about its data directory, read at the moment when it is sent.
+
+    Release 0.1.1 sends the fields up to `names_you`.
+    """
 
     incarnation: int
     lives: Sequence[int]
-    """A number drawn at each start of this directory, the newest last; at most `LIVES_MAX`."""
+    """Numbers drawn at the starts of this directory, the newest last: see `kept_lives`."""
     lineage: int = 0
     """0 for a cluster since it was founded; another number after each restore."""
     standing: int = Standing.SETTLED
@@ -60,6 +68,41 @@ class Claim(NamedTuple):
 
     (0, 0) for a member that no entry names yet, `NO_MEMBER` for one that the table lacks.
     """
+    successor: int = 0
+    """The incarnation of the empty directory that takes this one's place if the log names it. Each
+    start draws another. 0 from release 0.1.1, whose claims answer no challenge."""
+    term: int = 0
+    leader: int = 0
+    """The leader that it knows in `term`; 0 for none."""
+    landmarks: Sequence[Landmark] = ()
+    """Committed entries of its log; the last is at `applied_index`."""
+    knows_life: int = 0
+    """The start of the receiver that it has accepted last; 0 for none."""
+    has_writes: bool = True
+    """False if the directory certainly holds nothing that a client wrote to it."""
+    is_sole_voter: bool = False
+    """Whether its log makes it the only voter, so that it needs no other member to lead."""
+    began_alone: bool = False
+    """Whether it founded a cluster of one in an empty directory, and knows no other member."""
+    abstains: bool = False
+    """Whether it takes no part in the cluster, because it has evidence against its directory."""
+    is_given_up: bool = False
+    """Whether an operator has allowed the cluster to replace this directory: `trine rejoin`."""
+
+    @property
+    def is_current(self) -> bool:
+        """Whether it leads or follows a quorum of several, and has applied an entry of its term."""
+        return self.has_leader and self.applied_term == self.term != 0
+
+    @property
+    def applied_term(self) -> int:
+        """The term of its last applied entry; 0 if it did not say."""
+        return self.landmarks[-1][1] if self.landmarks else 0
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether it holds nothing but the list of founders that its flags gave."""
+        return self.standing == Standing.FOUNDING and not self.applied_index
 
 
 class Met(NamedTuple):
@@ -70,22 +113,29 @@ class Met(NamedTuple):
 
 
 class Verdict(IntEnum):
-    """The result of a greeting."""
+    """The result of a greeting. Members send each other these numbers."""
 
     COUNTS = 0
     WAITS = 1
-    """Not accepted until the leader names it in the log."""
+    """The log does not name this directory, as far as the judge has it."""
+    OUTDATED = 2
+    """An old copy, or a directory that a committed entry has replaced."""
     IS_FORGOTTEN = 2
-    """The cluster has accepted another directory in its place: this one must restart empty."""
+    """The name of OUTDATED in release 0.1.1."""
     YIELDS = 3
-    """The member that checks the greeting must restart empty itself."""
+    """The greeting shows that the judge's own directory is outdated."""
     OTHER_LINEAGE = 4
+    """One of the two directories comes from a restore that the other does not come from."""
     TOO_OLD = 5
     """It runs a release that names no incarnation, in a cluster whose log names them."""
+    OTHER_HISTORY = 6
+    """The two directories have committed different entries."""
+    AGAIN = 7
+    """Nothing speaks against it, but the judge accepts no connection now."""
 
 
 class Outlook(NamedTuple):
-    """What the member that checks a greeting knows."""
+    """What the member that checks a greeting knows; "before" means before it sent its challenge."""
 
     members: Mapping[int, Member]
     """The member table as of `applied_index`."""
@@ -96,15 +146,24 @@ class Outlook(NamedTuple):
     leads: bool = False
     """Whether the member that checks is the leader."""
     acknowledged: int = 0
-    """As leader: the index up to which the other acknowledged the log in this term; else 0."""
+    """As leader: the index up to which the other had acknowledged the log before; else 0."""
     replaced_at: int = 0
     """The newest entry in the log, applied or not, that replaces the other's directory; else 0."""
+    term_before: int = 0
+    """Its term before, in which it counted `acknowledged`."""
+    committed: int = 0
+    """The highest index that it knew before to be committed in the other's lineage."""
+    is_foreign: bool = False
+    """Whether it has found earlier that this directory has another history."""
+    replaces: bool = True
+    """Whether, as leader, it replaces directories without an operator's consent."""
 
 
 def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> Verdict:
-    """Return whether to accept a data directory as the member `peer`.
+    """Return whether to accept a data directory as the member `peer`, which was not removed.
 
-    `claim` is None if the other member names no incarnation, `met` if it was never accepted.
+    `claim` is None if the other member names no incarnation. `met`: what the judge remembered of it
+    before the challenge; None if it was never accepted.
     """
     own = outlook.own
     member = outlook.members.get(peer)
@@ -112,38 +171,67 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
     if claim is None:
         # It cannot read the entry that names any directory, this member's own included.
         return Verdict.TOO_OLD if named or own.standing == Standing.SETTLED else Verdict.COUNTS
-    is_known = met is not None and met.incarnation == claim.incarnation
-    if claim.standing >= Standing.UNNAMED:
-        is_unused = own.standing == Standing.FOUNDING
-        if claim.has_leader and is_unused and not is_known:
-            return Verdict.YIELDS
-        # Before its first election this member has no data, so it yields even to a peer without a
-        # leader. Otherwise it would take writes that are lost when the peer's quorum returns.
-        if outlook.begins_alone and member is None and (claim.has_leader or is_unused):
-            return Verdict.YIELDS
+    if own.is_blank and _founds_again(outlook, claim, met):
+        return Verdict.YIELDS
+    if _is_other_history(outlook, member, claim):
+        return Verdict.OTHER_HISTORY
+    if Standing.EMPTY not in (own.standing, claim.standing) and claim.lineage != own.lineage:
+        return Verdict.OTHER_LINEAGE
+    if _is_old_copy(outlook, claim, met):
+        return Verdict.OUTDATED
     if own.standing == Standing.EMPTY:
         # An empty peer has no log to send, and may be a voter that lost its disk. If this member
         # led later, it would count that peer's votes and acknowledgements.
         return Verdict.WAITS if claim.standing == Standing.EMPTY else Verdict.COUNTS
     if claim.standing == Standing.EMPTY:
         return _judge_newcomer(member, claim, met)
-    if claim.lineage != own.lineage:
-        is_new = claim.standing == Standing.FOUNDING and own.has_leader
-        return Verdict.IS_FORGOTTEN if is_new else Verdict.OTHER_LINEAGE
-    if tells_another_history(outlook, claim):
-        if claim.has_leader and not own.has_leader:
-            return Verdict.YIELDS
-        return Verdict.IS_FORGOTTEN if own.has_leader else Verdict.WAITS
-    if _counts(outlook, claim, named, met):
-        return Verdict.COUNTS
-    if outlook.replaced_at > outlook.applied_index:
-        return Verdict.WAITS  # The entry that replaces it may still be lost.
-    # Without a name in the log and without a record of it, only the leader can tell that no quorum
-    # counted this directory: whatever earlier leaders counted is in the leader's log.
-    is_certain = named or met is not None or claim.standing == Standing.FOUNDING
-    if own.has_leader and (is_certain or outlook.leads):
-        return Verdict.IS_FORGOTTEN
-    return Verdict.WAITS
+    if own.is_sole_voter and _has_gone_on_without(own, claim):
+        return Verdict.YIELDS
+    return _judge_name(outlook, member, claim, met)
+
+
+def applicant(outlook: Outlook, claim: Claim, verdict: Verdict) -> int:
+    """Return the incarnation that may replace a directory after this verdict; 0 for none.
+
+    Only a leader that has applied all earlier terms knows enough. INV-DATA-KEPT: a directory of
+    another history is replaced only if it `gives_way`, and none by a leader that has less.
+    """
+    own = outlook.own
+    if not (outlook.leads and own.applied_term == own.term):
+        return 0
+    if not (outlook.replaces or claim.is_given_up):
+        return 0
+    if verdict in (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE):
+        return claim.successor if gives_way(claim) else 0
+    if verdict is Verdict.WAITS and claim.standing == Standing.EMPTY:
+        return claim.incarnation
+    is_out = claim.abstains or verdict in (Verdict.WAITS, Verdict.OUTDATED)
+    return claim.successor if is_out and claim.applied_index <= outlook.applied_index else 0
+
+
+def gives_way(claim: Claim) -> bool:
+    """Whether a directory may be replaced by the data of another history."""
+    return claim.is_given_up or claim.began_alone or not claim.has_writes
+
+
+def supersedes(member: Member | None, applied_index: int, claim: Claim) -> bool:
+    """Whether a table, applied up to an index, no longer allows a connection that was accepted.
+
+    The next greeting then decides.
+    """
+    if member is None or member.incarnation in (0, claim.incarnation):
+        return False
+    return claim.named_at <= applied_index
+
+
+def kept_lives(lives: Sequence[int], known: Collection[int], count: int = LIVES_MAX) -> list[int]:
+    """Return `count` starts at most, in order: those that others may know, and the newest.
+
+    So no number of starts makes a directory look like an old copy of itself.
+    """
+    newest_first = range(len(lives) - 1, -1, -1)
+    by_worth = sorted(newest_first, key=lambda at: at != len(lives) - 1 and lives[at] not in known)
+    return [lives[at] for at in sorted(by_worth[:count])]
 
 
 def tells_another_history(outlook: Outlook, claim: Claim) -> bool:
@@ -152,11 +240,72 @@ def tells_another_history(outlook: Outlook, claim: Claim) -> bool:
     Founders that lose a disk before all of them have met can found their cluster twice. Both logs
     may then hold different entries with the same index and term, which Raft takes for equal.
     """
-    own, (incarnation, named_at) = outlook.own, claim.names_you
-    if own.standing != Standing.SETTLED or claim.standing < Standing.UNNAMED:
+    return claim.standing >= Standing.UNNAMED and _is_named_otherwise(
+        outlook.own, claim.names_you, claim.applied_index
+    )
+
+
+def _is_named_otherwise(one: Claim, naming: tuple[int, int], applied_index: int) -> bool:
+    """Whether a directory and another member's table disagree on entries that both have applied."""
+    both_applied = applied_index >= one.named_at and one.applied_index >= naming[1]
+    is_named = one.standing == Standing.SETTLED
+    return is_named and both_applied and naming != (one.incarnation, one.named_at)
+
+
+def _founds_again(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
+    """Whether a blank founder has met a member of a cluster that exists without its directory."""
+    own = outlook.own
+    if claim.standing == Standing.EMPTY or claim.is_blank or claim.is_given_up:
         return False
-    both_applied = claim.applied_index >= own.named_at and outlook.applied_index >= named_at
-    return both_applied and (incarnation, named_at) != (own.incarnation, own.named_at)
+    if outlook.begins_alone or claim.lineage != own.lineage:
+        return True
+    if claim.names_you[0] not in (0, own.incarnation):
+        return True
+    # Release 0.1.1 accepts no founder after the first election that it has not met before.
+    is_known = met is not None and met.incarnation == claim.incarnation
+    return not claim.successor and claim.has_leader and not is_known
+
+
+def _is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> bool:
+    """Whether both directories have committed entries that cannot be in one log."""
+    own = outlook.own
+    if outlook.is_foreign:
+        return True
+    if outlook.begins_alone:
+        return claim.standing >= Standing.UNNAMED
+    if claim.began_alone:
+        return own.standing >= Standing.UNNAMED
+    if claim.lineage != own.lineage or min(own.standing, claim.standing) < Standing.UNNAMED:
+        return False
+    if claim.term == own.term and 0 != claim.leader != own.leader != 0:
+        return True  # INV-ONE-LEADER
+    naming = (0, 0) if member is None else (member.incarnation, member.named_at)
+    return (
+        differ(own.landmarks, claim.landmarks)
+        or tells_another_history(outlook, claim)
+        or _is_named_otherwise(claim, naming, outlook.applied_index)
+    )
+
+
+def _is_old_copy(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
+    """Whether a directory has lost something that the judge knew of before its challenge."""
+    # In a later term another leader may have truncated entries that this one never committed.
+    if claim.last_index < outlook.acknowledged and claim.term <= outlook.term_before:
+        return True
+    if claim.is_sole_voter and claim.last_index < outlook.committed:
+        return True  # Without its only voter a cluster commits nothing.
+    if met is None or met.incarnation != claim.incarnation or met.life in claim.lives:
+        return False
+    # It lacks a start that this member saw. If a quorum has accepted it and it has caught up, it
+    # has all that the cluster has, and a refusal would only cost a link.
+    return outlook.leads or not claim.is_current
+
+
+def _has_gone_on_without(own: Claim, claim: Claim) -> bool:
+    """Whether another member has what the cluster's only voter would have had to give it."""
+    if claim.is_given_up:
+        return False
+    return claim.applied_index > own.last_index or (claim.has_leader and claim.term >= own.term)
 
 
 def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Verdict:
@@ -169,21 +318,24 @@ def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Ver
     return Verdict.COUNTS if is_same and not member.votes else Verdict.WAITS
 
 
-def _counts(outlook: Outlook, claim: Claim, named: int, met: Met | None) -> bool:
-    if claim.last_index < outlook.acknowledged:
-        return False  # It lost entries that this leader counts as acknowledged.
-    if met is not None and met.incarnation == claim.incarnation and met.life not in claim.lives:
-        return False  # An old copy of its directory: it does not know a start that this member saw.
-    if outlook.replaced_at <= outlook.applied_index and named == claim.incarnation != 0:
-        return True  # The directory that replaced the last one may have applied nothing yet.
-    if max(claim.named_at, claim.applied_index) < outlook.replaced_at:
-        return False  # The cluster replaced it, perhaps in an entry not applied here yet.
+def _judge_name(outlook: Outlook, member: Member | None, claim: Claim, met: Met | None) -> Verdict:
+    """Compare a directory that has a log with the one that the judge knows as this member."""
+    named = 0 if member is None else member.incarnation
+    is_applied = outlook.replaced_at <= outlook.applied_index
+    if is_applied and named == claim.incarnation != 0:
+        return Verdict.COUNTS  # The directory that replaced the last one may have applied nothing.
+    if not is_applied and max(claim.named_at, claim.applied_index) < outlook.replaced_at:
+        return Verdict.WAITS  # The entry that replaces it may still be lost.
     if claim.named_at > outlook.applied_index:
         # The cluster named it, in an entry that this member has not applied yet. After a restart
-        # that can be any entry, so the checks for old copies and lost entries come first.
-        return True
-    if named:
-        return named == claim.incarnation
-    if met is not None:
-        return met.incarnation == claim.incarnation
-    return outlook.own.standing == claim.standing != Standing.SETTLED
+        # that can be any entry, so the checks for old copies come first.
+        return Verdict.COUNTS
+    is_founding = claim.standing == Standing.FOUNDING
+    if named or met is not None:
+        if not named and met is not None and met.incarnation == claim.incarnation:
+            return Verdict.COUNTS
+    elif not (is_founding and member is not None and member.client_urls):
+        return Verdict.COUNTS  # A founder that starts for the first time, or data of release 0.1.0.
+    # An unnamed log may be that of a successor, whose entry neither member has applied yet.
+    is_certain = claim.standing != Standing.UNNAMED and outlook.own.standing != Standing.FOUNDING
+    return Verdict.OUTDATED if is_certain else Verdict.WAITS

@@ -80,12 +80,14 @@ class PeerStatus:
         if self._linked.get(peer, False) != up:
             self._linked[peer] = up
             self._changed_ms[peer] = now_ms
+            self._waiting.pop(peer, None)
 
     def elected(self, now_ms: int) -> None:
-        """Forget the progress of the other logs, which belongs to another term."""
+        """Forget what belongs to another term: the others' progress, and who waits."""
         self._began_ms = now_ms
         self._matches = {}
         self._last_index = 0
+        self._waiting.clear()
 
     def progressed(
         self, matches: Mapping[int, int], last_index: int, without_room: Collection[int] = ()

@@ -37,3 +37,5 @@ class NodeConfig:
     """Which data directory this is (`core.cluster.incarnations`); 0: the leader logs none."""
     is_upgraded: bool = False
     """Whether the first release created this data directory."""
+    replaces_directories: bool = True
+    """Whether, as leader, it replaces lost and outdated data directories without an operator."""

@@ -22,6 +22,7 @@ from attrs import evolve
 
 from core.events.effects import Notify
 from core.events.inputs import CommandReceived, Input, QueryReceived, RoomChanged
+from core.model.errors import Failure
 from core.model.operations import Barrier, Command
 from net.disk import DiskFull
 from net.etcd.calls import Call, Hidden, StreamCall, WatchCall
@@ -374,11 +375,18 @@ class ClientPort:
         """Set what answers the service Doctor."""
         self._maintenance.doctor = begin
 
+    def refuse_clients(self, refusal: Failure | None) -> None:
+        """End all streams, and fail requests and probes; None: serve again."""
+        self._services.refuse_clients(refusal)
+
     def ask_barrier(self, then: Callable[[bool], None], deadline_ms: int) -> None:
         """Test whether a linearizable read succeeds before the deadline.
 
         `then` gets the result.
         """
+        if self._services.refusal is not None:
+            then(False)
+            return
         question = Hidden(then)
         self._questions.append((question, deadline_ms))
         self._services.inputs.append(QueryReceived(question, Barrier()))

@@ -144,6 +144,7 @@ class Driver:
             SnapshotArrived: self._snapshot_arrived,
             SnapshotGone: self._tell_engine,
             LeadershipTo: self._tell_engine,
+            raft.Withhold: self._pass_to_engine,
         }
         self._io, self._hold_flushes = Io(), False
         self._untold: list[Input] = []
@@ -604,6 +605,9 @@ class Driver:
     def _may_send_long(self, peer: int, data: bytes) -> bool:
         contacts = self.node.membership.contacts
         return not forwards_long_entry(data) or contacts.reads(peer, LONG_ENTRY_KIND)
+
+    def _pass_to_engine(self, given: raft.Withhold) -> None:
+        self._raft_inputs.append(given)
 
     def _tell_engine(self, given: SnapshotGone | LeadershipTo) -> None:
         is_sent = isinstance(given, SnapshotGone)

@@ -14,6 +14,7 @@ from core.events.inputs import Input
 from core.events.watch_types import WatchStream
 from core.model.errors import Failure
 from core.mvcc.state import State
+from net.raft.replicator import Withhold
 from net.store.store import Store
 
 RAFT, LEADER_REQUEST, LEADER_ANSWER = 0, 1, 2
@@ -113,6 +114,7 @@ DriverInput = (
     | SnapshotArrived
     | SnapshotGone
     | LeadershipTo
+    | Withhold
 )
 
 

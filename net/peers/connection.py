@@ -1,7 +1,15 @@
 """One connection between two members, sans-IO: the codec that the reactor runs for each.
 
-    dialled    send HELLO ----> check it, send HELLO ----> both are open: frames in both directions
-    accepted   wait for one     or send REFUSE             or end
+    dialling end                            accepting end
+    HELLO                             ---->
+                                      <---- HELLO
+    VERDICT on that, with a new HELLO ---->
+                                      <---- VERDICT on that; open if both accept
+    open if both accept
+
+Each claim that is judged was read after the judge had spoken on this connection, so it is fresh
+(INV-EVIDENCE-FRESH). With a release up to 0.1.1 the greeting ends after the two HELLOs. Either end
+may send REFUSE in place of its frame.
 
 Messages are delivered only after both ends have accepted each other, in order, and none after the
 end. Small frames overtake chunks of snapshots. Messages that exceed the outbox are dropped and
@@ -12,10 +20,11 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
-from attrs import define, field
+from attrs import define, evolve, field
 
+from core.cluster.incarnations import Verdict
 from net.peers import hello as say
-from net.peers.frames import FrameError, FrameReader, framed
+from net.peers.frames import HEAD_BYTES, FrameError, FrameReader, framed
 from net.peers.hello import Hello, Refusal
 from net.peers.limits import (
     FRAME_BYTES_MAX,
@@ -27,6 +36,9 @@ from net.peers.limits import (
 )
 from net.transport.listen import PeerInfo
 
+NOT_NOW = "one of the two members accepts no connection now"
+"""The reason for ending a greeting that found nothing wrong, as while founders ask each other."""
+_UNDISPUTED = {Verdict.COUNTS, Verdict.AGAIN}
 _NOTHING = memoryview(b"")
 
 
@@ -35,6 +47,15 @@ class Host(Protocol):
 
     def judge(self, connection: "PeerConnection", hello: Hello) -> Hello | tuple[Refusal, str]:
         """Return the reason why the other end is refused, or else this end's greeting."""
+        ...
+
+    def weigh(
+        self, connection: "PeerConnection", theirs: Verdict | None
+    ) -> Verdict | tuple[Refusal, str]:
+        """Return the verdict on the directory in `connection.theirs`, or another reason to refuse.
+
+        `theirs`: the other end's verdict; None if it is yet to come, and another call with it.
+        """
         ...
 
     def opened(self, connection: "PeerConnection") -> None:
@@ -90,6 +111,8 @@ class PeerConnection:
     next_deadline_ms: int = field(init=False)
     has_more: bool = field(default=False, init=False)
     queued_bytes: int = field(default=0, init=False)
+    verdict: Verdict | None = field(default=None, init=False)
+    """This end's verdict on the other's data directory, once it is sent."""
     _is_over: bool = field(default=False, init=False)
     _reader: FrameReader = field(init=False)
     _urgent: deque[bytes] = field(factory=deque[bytes], init=False)
@@ -138,6 +161,8 @@ class PeerConnection:
                     return
         except FrameError as error:
             self.close(str(error))
+        if not self.is_open and self._reader.held_bytes > GREETING_BYTES_MAX + HEAD_BYTES:
+            self.close(f"a frame above {GREETING_BYTES_MAX} bytes in a greeting")
 
     def take(self, limit: int) -> bytes:
         """Return up to `limit` bytes to send; small frames first, then chunks of snapshots."""
@@ -236,23 +261,64 @@ class PeerConnection:
             raise FrameError(f"a frame of unknown channel {channel}")
 
     def _greeted(self, channel: int, body: bytes) -> None:
-        if channel == say.REFUSE and self.is_dialled:
+        if channel == say.REFUSE and (self.is_dialled or self.theirs is not None):
             self._refused(body)
-        elif channel == say.HELLO:
+        elif channel == say.HELLO and self.theirs is None:
             self._judge(say.decode_hello(body))
+        elif channel == say.VERDICT and self.theirs is not None:
+            self._conclude(self.theirs, *say.decode_verdict(body))
         else:
             raise FrameError(f"a frame of channel {channel} in place of a greeting")
 
     def _judge(self, theirs: Hello) -> None:
         self.theirs = theirs
-        judged = self.host.judge(self, theirs)
-        if isinstance(judged, tuple):
-            why, text = judged
-            self._put(framed(say.REFUSE, say.encode_refusal(why, text)))
-            self.close(text)
+        greeting = self.host.judge(self, theirs)
+        if isinstance(greeting, tuple):
+            self._refuse(*greeting)
             return
         if not self.is_dialled:
-            self._put(framed(say.HELLO, say.encode_hello(judged)))
+            self._put(framed(say.HELLO, say.encode_hello(greeting)))
+        if not (greeting.exchanges_verdicts and theirs.exchanges_verdicts):
+            self._open()
+        elif self.is_dialled and (verdict := self._weigh(None)) is not None:
+            self._put(framed(say.VERDICT, say.encode_verdict(verdict, greeting)))
+
+    def _conclude(self, before: Hello, theirs: Verdict, again: Hello | None) -> None:
+        if not self.is_dialled:
+            is_same = again is not None and again == evolve(
+                before, claim=again.claim, urls=again.urls
+            )
+            if again is None or not is_same or not again.exchanges_verdicts:
+                raise FrameError("a verdict from another member than the one that greeted")
+            self.theirs = again
+        verdict = self._weigh(theirs)
+        if verdict is None:
+            return
+        if not self.is_dialled:
+            self._put(framed(say.VERDICT, say.encode_verdict(verdict)))
+        if verdict is theirs is Verdict.COUNTS:
+            self._open()
+        elif {verdict, theirs} <= _UNDISPUTED:
+            self.close(NOT_NOW)
+        elif verdict in _UNDISPUTED:
+            self.close(f"this member was refused: {say.REFUSALS[theirs][1]}")
+        else:
+            self.close(say.REFUSALS[verdict][1])
+
+    def _weigh(self, theirs: Verdict | None) -> Verdict | None:
+        """Return this end's verdict; None if it has refused the other end for another reason."""
+        verdict = self.host.weigh(self, theirs)
+        if isinstance(verdict, tuple):
+            self._refuse(*verdict)
+            return None
+        self.verdict = verdict
+        return verdict
+
+    def _refuse(self, why: Refusal, text: str) -> None:
+        self._put(framed(say.REFUSE, say.encode_refusal(why, text)))
+        self.close(text)
+
+    def _open(self) -> None:
         self.is_open = True
         self._pinged_ms = self.now_ms
         self.next_deadline_ms = self.now_ms + PING_MS

@@ -1,23 +1,54 @@
 """The part of a greeting between members about data directories: sends this one's, checks theirs.
 
 There is one object from start to stop, over any kind of links. It gathers the facts, and
-`core.cluster.incarnations` decides. What is learned about another member is durable before that
-member is accepted (`net.peers.known_members`), since a vote may follow at once.
+`core.cluster.incarnations` and `core.cluster.conduct` decide. What is learned about another member
+is durable before that member is accepted (`net.peers.known_members`), since a vote may follow at
+once.
 """
 
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from attrs import define, field, frozen
 
 from core.apply.agreement import Finding, Mark
 from core.auth.command_codec import NEWEST_AUTH_KIND
-from core.cluster.incarnations import NO_MEMBER, Claim, Met, Outlook, Standing, Verdict, judge
+from core.cluster.conduct import (
+    Conduct,
+    Doubt,
+    Step,
+    conduct_of,
+    doubt_after,
+    is_answer,
+    must_ask,
+    restrained,
+    step_after,
+)
+from core.cluster.disputes import Dispute, matter_of
+from core.cluster.incarnations import (
+    NO_MEMBER,
+    Claim,
+    Met,
+    Outlook,
+    Standing,
+    Verdict,
+    applicant,
+    judge,
+    supersedes,
+)
+from core.cluster.landmarks import Landmark, merged
 from core.events.inputs import Greeted, StatesDiffer
 from core.management.commands import MANAGEMENT_KIND
 from core.model.codec import NEWEST_KIND
 from net.event_loop.driver import Driver
-from net.peers.hello import Contact
+from net.peers.consent import Consent
+from net.peers.hello import Contact, Hello
 from net.peers.known_members import KnownMembers
+from net.peers.limits import ASK_MS, STRANGERS_MAX
+from net.raft.replicator import Withhold
+
+_SELF = 0
+"""In place of a member id: the doubt that this member has found by itself."""
 
 
 @frozen
@@ -28,10 +59,35 @@ class Incarnation:
     lives: Sequence[int]
     """The numbers of its starts, as in `core.cluster.incarnations.Claim`."""
     lineage: int = 0
+    """Its lineage at the start. A snapshot brings another: `Greeter.lineage`."""
     founding_index: int = 0
     """Last index of the log at this start, if it held only founders; else 0."""
     began_alone: bool = False
     """Whether this directory founded a cluster of one."""
+    successor: int = field(default=0, kw_only=True)
+    """As in `Claim`; 0 stands for the number of the newest start."""
+
+
+class Challenge(NamedTuple):
+    """What a member knew about another before it spoke on a connection: INV-EVIDENCE-FRESH."""
+
+    acknowledged: int
+    term: int
+    applied_index: int
+    heard: dict[int, int]
+    """For an empty member: the highest applied index that others claimed, by lineage."""
+    met: Met | None
+    standing: int
+
+
+class Departure(NamedTuple):
+    """How this member must restart, in which cluster, and whom it knows there."""
+
+    step: Step
+    cluster_id: int
+    by: Contact
+    may_lose_writes: bool
+    """Whether its directory may hold acknowledged writes that the cluster lacks."""
 
 
 def _nothing(_contacts: Sequence[Contact]) -> None:
@@ -40,18 +96,49 @@ def _nothing(_contacts: Sequence[Contact]) -> None:
 
 @define(eq=False)
 class Greeter:
-    """Makes one member's claims, and checks those of others."""
+    """Makes one member's claims, checks those of others, and keeps its conduct."""
 
     member_id: int
     incarnation: Incarnation
     driver: Driver
     acquaintances: KnownMembers
-    give: Callable[[Greeted | StatesDiffer], None] = field(default=lambda _: None)
+    give: Callable[[Greeted | StatesDiffer | Withhold], None] = field(default=lambda _: None)
     """Passes an input to the driver for the next turn."""
     when_forgotten: Callable[[Sequence[Contact]], None] = field(default=_nothing)
-    """Called once if the cluster has accepted another directory as this member, with the members
-    that reported it."""
+    """Called once if this member must restart as `departure` says, with the members it knows."""
+    when_changed: Callable[[], None] = field(default=lambda: None, kw_only=True)
+    """Called when `refuses_clients` or `is_settled` has changed."""
+    stored_lineage: Callable[[], int] | None = field(default=None, kw_only=True)
+    """Reads the lineage of the store in use."""
+    consent: Consent | None = field(default=None, kw_only=True)
+    conduct: Conduct = field(default=Conduct.ASKS, init=False)
+    """As of the last `review`."""
+    is_replaying: bool = field(default=False, init=False)
+    """Whether it is empty, or has not yet applied the entry that admitted it."""
+    disputes: dict[int, Dispute] = field(factory=dict[int, Dispute], init=False)
+    departure: Departure | None = field(default=None, init=False)
+    is_settled: bool = field(default=False, init=False)
+    """Whether it has applied the entry that names its directory."""
+    _doubts: dict[int, Doubt] = field(factory=dict[int, Doubt], init=False)
+    _is_contradicted: bool = field(default=False, init=False)
+    _answered: set[int] = field(factory=set[int], init=False)
+    _unreached: set[int] = field(factory=set[int], init=False)
+    _asks: bool = field(default=True, init=False)
+    _asks_until_ms: int | None = field(default=None, init=False)
+    _heard: dict[int, int] = field(factory=dict[int, int], init=False)
+    _landmarks: Sequence[Landmark] = field(init=False)
+    _is_withheld: bool = field(default=False, init=False)
     _is_forgotten: bool = field(default=False, init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._landmarks = self.acquaintances.record.landmarks
+
+    # This directory.
+
+    @property
+    def lineage(self) -> int:
+        """The lineage of the data that this member has now."""
+        return self.incarnation.lineage if self.stored_lineage is None else self.stored_lineage()
 
     @property
     def is_alone(self) -> bool:
@@ -60,74 +147,150 @@ class Greeter:
         The applied table does not tell: it is empty before the first election, and behind the log
         after a restart.
         """
-        members = {*self.driver.node.state.members, *self.driver.engine.members}
-        return self.incarnation.began_alone and members == {self.member_id}
+        is_first = self.incarnation.began_alone and not self.lineage
+        return is_first and self._members() == {self.member_id}
+
+    @property
+    def standing(self) -> Standing:
+        """What the log contains now."""
+        driver, mine = self.driver, self.incarnation
+        own = driver.node.state.members.get(self.member_id)
+        if own is not None and own.incarnation == mine.number:
+            return Standing.SETTLED
+        if not driver.engine.members:
+            return Standing.EMPTY
+        is_unused = driver.journal.last_index == mine.founding_index
+        return Standing.FOUNDING if is_unused else Standing.UNNAMED
+
+    @property
+    def refuses_clients(self) -> bool:
+        """Whether this member's data must not be shown: it is in doubt, or incomplete."""
+        return self.is_replaying or self.conduct.refuses_clients
 
     def claim(self, peer: int = 0) -> Claim:
         """Return what this member reports about its data directory to another member now."""
-        driver, mine = self.driver, self.incarnation
-        own = driver.node.state.members.get(self.member_id)
-        members, last_index = driver.engine.members, int(driver.journal.last_index)
-        named_at = 0
-        if own is not None and own.incarnation == mine.number:
-            standing, named_at = Standing.SETTLED, own.named_at
-        elif not members:
-            standing = Standing.EMPTY
-        elif last_index == mine.founding_index:
-            standing = Standing.FOUNDING
-        else:
-            standing = Standing.UNNAMED
-        has_leader = driver.engine.role.leader != 0 and sum(members.values()) > 1
-        state = driver.node.state
-        known = state.members.get(peer)
+        driver, mine, standing = self.driver, self.incarnation, self.standing
+        state, role, last_index = driver.node.state, driver.engine.role, driver.journal.last_index
+        known, met = state.members.get(peer), self.acquaintances.met(peer)
+        was_written = state.revision > 1 or bool(state.leases) or state.auth.is_used
         return Claim(
             mine.number,
             mine.lives,
-            mine.lineage,
+            self.lineage,
             standing,
-            named_at,
+            state.members[self.member_id].named_at if standing is Standing.SETTLED else 0,
             last_index,
-            has_leader,
+            role.leader != 0 and sum(driver.engine.members.values()) > 1,
             state.applied_index,
             NO_MEMBER if known is None else (known.incarnation, known.named_at),
+            successor=mine.successor or mine.lives[-1],
+            term=role.term,
+            leader=role.leader,
+            landmarks=self._noted_landmarks(),
+            knows_life=0 if met is None else met.life,
+            has_writes=standing >= Standing.UNNAMED
+            and (was_written or last_index > state.applied_index),
+            is_sole_voter=self._is_sole_voter(),
+            began_alone=self.is_alone,
+            abstains=self.conduct is Conduct.ABSTAINS,
+            is_given_up=self.consent is not None and self.consent.is_given,
         )
 
+    # A greeting.
+
+    def challenge(self, peer: int) -> Challenge:
+        """Return what to compare a member's next claim with; call it before speaking to it."""
+        engine = self.driver.engine
+        return Challenge(
+            engine.match_of(peer),
+            engine.role.term,
+            self.driver.node.state.applied_index,
+            dict(self._heard),
+            self.acquaintances.met(peer),
+            self.standing,
+        )
+
+    def propose(self, challenge: Challenge, hello: Hello) -> Verdict:
+        """Return the verdict on a greeting, before the other end has given its own."""
+        claim = hello.claim
+        verdict = self._verdict(challenge, hello, self._outlook(challenge, hello))
+        if verdict is Verdict.COUNTS and claim is not None:
+            # With a full disk only a long series of starts could make this one unknown.
+            self.acquaintances.show(hello.sender, self._shown(claim))
+        return verdict
+
+    def settle(
+        self, challenge: Challenge, hello: Hello, theirs: Verdict | None, sent: Verdict | None
+    ) -> Verdict:
+        """Return the last verdict on a greeting, and act on it and on that of the other end.
+
+        `theirs` is None if the other end's release gives none. `sent`: what `propose` returned.
+        """
+        peer, claim, outlook = hello.sender, hello.claim, self._outlook(challenge, hello)
+        if sent is None or sent is Verdict.COUNTS:
+            mine = self._verdict(challenge, hello, outlook)
+        else:
+            mine = sent
+        if claim is None:
+            self._answered.add(peer)
+            self.give(Greeted(peer, 0, counts=mine is Verdict.COUNTS))
+            return mine
+        if theirs is None:
+            theirs = Verdict.COUNTS if mine is Verdict.COUNTS else Verdict.AGAIN
+        elif theirs is not Verdict.COUNTS and challenge.standing != outlook.own.standing:
+            theirs = Verdict.AGAIN  # It has judged a claim that no longer holds.
+        self._learn(hello, claim, outlook, mine, theirs)
+        mine = restrained(mine, self.conduct, claim)
+        if mine is theirs is Verdict.COUNTS:
+            # Without disk space to remember it, no vote of it may count.
+            if self.departure or not self._remember(peer, claim):
+                return Verdict.AGAIN
+            self.give(Greeted(peer, claim.incarnation, True, hello.reads))
+            if self.consent is not None and claim.leader == peer and not self.disputes:
+                self.consent.withdraw()
+        elif waiting := applicant(outlook, claim, mine):
+            self.give(Greeted(peer, waiting, False, hello.reads))
+        elif claim.standing == Standing.EMPTY:
+            # Any member reports one that waits for an upgrade (`core.cluster.upgrading`).
+            waits = mine is Verdict.WAITS and outlook.replaces
+            self.give(Greeted(peer, claim.incarnation if waits else 0, False, hello.reads))
+        return mine
+
     def judge(self, peer: int, claim: Claim | None, reads: int = NEWEST_KIND) -> Verdict:
-        """Return whether to accept another member's directory; store it durably first.
+        """Return whether to accept a claim that was read just now; store it durably first.
 
         `reads`: the newest kind of command that the member reads.
         """
-        state = self.driver.node.state
-        if state.auth.is_used and reads < NEWEST_AUTH_KIND:
-            return Verdict.TOO_OLD
-        if state.management.is_used and reads < MANAGEMENT_KIND:
-            return Verdict.TOO_OLD
-        outlook = Outlook(
-            state.members,
-            state.applied_index,
-            self.claim(),
-            begins_alone=self.is_alone,
-            leads=self.driver.engine.role.is_leader,
-            acknowledged=self.driver.engine.match_of(peer),
-            replaced_at=self.driver.engine.replaced_at(peer),
-        )
-        verdict = judge(outlook, peer, claim, self.acquaintances.met(peer))
-        if claim is None:
-            self.give(Greeted(peer, 0, counts=verdict is Verdict.COUNTS))
-            return verdict
-        if verdict is Verdict.COUNTS:
-            met = Met(claim.incarnation, claim.lives[-1] if claim.lives else 0)
-            if not self.acquaintances.meet(peer, met):
-                return Verdict.WAITS  # Without disk space to remember it, no vote of it may count.
-        is_waiting = verdict is Verdict.WAITS and claim.standing == Standing.EMPTY
-        if verdict is Verdict.COUNTS or is_waiting:
-            self.give(Greeted(peer, claim.incarnation, not is_waiting, reads))
-        return verdict
+        hello = Hello(0, peer, self.member_id, 0, claim=claim, reads=reads)
+        return self.settle(self.challenge(peer), hello, None, None)
+
+    def unreached(self, peer: int) -> None:
+        """Note that a member cannot be asked: it is down, or of another cluster."""
+        if self._asks:
+            self._unreached.add(peer)
+
+    def refused_by_older_release(self, cluster_id: int, by: Contact) -> None:
+        """Handle the verdict of release 0.1.1 that this directory must restart empty.
+
+        It may rest on a late greeting, so only a directory without data follows it.
+        """
+        if self.claim().is_blank:
+            self.departure = self.departure or Departure(Step.JOINS, cluster_id, by, False)
+
+    def allows(self, hello: Hello) -> bool:
+        """Whether the connection that began with this greeting may stay open."""
+        state, claim = self.driver.node.state, hello.claim
+        if self.conduct is Conduct.ABSTAINS:
+            return False
+        member = state.members.get(hello.sender)
+        return claim is None or not supersedes(member, state.applied_index, claim)
+
+    # Evidence from elsewhere.
 
     def heard(self, peer: int, mark: Mark) -> bool:
         """Compare another member's state hash; return whether a majority differs from this member.
 
-        If no state has a majority, the core is told to stop the cluster.
+        This member then abstains. If no state has a majority, the core is told to stop the cluster.
         """
         agreement, members = self.driver.node.agreement, self.driver.engine.members
         agreement.heard(peer, mark)
@@ -135,13 +298,197 @@ class Greeter:
         found = agreement.judge(voters, self.member_id)
         if found is Finding.SPLIT:
             self.give(StatesDiffer(peer))
+        elif found is Finding.CONTRADICTED:
+            self._doubts[_SELF] = Doubt.UNFIT
         return found is Finding.CONTRADICTED
 
-    def forgotten(self, contacts: Sequence[Contact]) -> None:
-        """Report that the cluster does not accept this directory as this member any more.
+    def contradicted(self) -> None:
+        """Note that a quorum has committed other entries than this member."""
+        self._is_contradicted = True
+        self._doubts[_SELF] = max(Doubt.FORKED, self._doubts.get(_SELF, Doubt.NONE))
 
-        `contacts`: the members that said so.
-        """
+    # Conduct.
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether `review` can change nothing before the next greeting or other evidence."""
+        return self.conduct is Conduct.SERVES and not (self._doubts or self.is_replaying)
+
+    def review(self, now_ms: int | None = None) -> None:
+        """Bring the conduct up to date, before the driver's turn. Only the time ends a wait."""
+        if now_ms is None:
+            self._review()
+            return
+        if self._asks_until_ms is None:
+            self._asks_until_ms = now_ms + ASK_MS
+        self._asks = self._asks and now_ms < self._asks_until_ms
+        self._review()
+
+    def keep_house(self) -> None:
+        """Forget removed members, and store landmarks that the journal is dropping."""
+        state, stored = self.driver.node.state, self.acquaintances.record.landmarks
+        for peer in (self._doubts.keys() | self.disputes.keys()) & state.removed:
+            self._doubts.pop(peer, None)
+            self.disputes.pop(peer, None)
+        if not self.is_settled:
+            self._review()
+        if state.applied_term != (self._landmarks[-1][1] if self._landmarks else 0):
+            self._noted_landmarks()
+        first_index = self.driver.journal.first_index
+        if any(each[0] < first_index and each not in stored for each in self._landmarks[:-1]):
+            self.acquaintances.keep_landmarks(self._landmarks)
+
+    def forgotten(self, contacts: Sequence[Contact]) -> None:
+        """Report that this member must restart as `departure` says; `contacts`: whom it knows."""
         if not self._is_forgotten:
             self._is_forgotten = True
             self.when_forgotten(contacts)
+
+    def _review(self) -> None:
+        node = self.driver.node
+        before = self.refuses_clients, self.is_settled
+        admitted_at, standing = self.acquaintances.record.admitted_at, self.standing
+        self.is_settled = standing is Standing.SETTLED
+        self.is_replaying = standing is Standing.EMPTY or node.state.applied_index < admitted_at
+        own = self._summary()
+        if self._asks:
+            known = self._members() | self.acquaintances.record.foreign.keys()
+            others = known - node.state.removed - {self.member_id}
+            self._asks = must_ask(own, others, self._answered, self._unreached)
+        self.conduct = conduct_of(set(self._doubts.values()), own, asks=self._asks)
+        waits = own.is_sole_voter and self.conduct is not Conduct.SERVES
+        is_withheld = waits or self.conduct is Conduct.ABSTAINS or self._lacks_own_entry()
+        if is_withheld != self._is_withheld:
+            self._is_withheld = is_withheld
+            self.give(Withhold(is_withheld))
+        if before != (self.refuses_clients, self.is_settled):
+            self.when_changed()
+
+    def _summary(self) -> Claim:
+        """Return the part of `claim` that conduct depends on: this may run in each turn."""
+        state, engine = self.driver.node.state, self.driver.engine
+        return Claim(
+            self.incarnation.number,
+            (),
+            standing=self.standing,
+            has_leader=engine.role.leader != 0 and sum(engine.members.values()) > 1,
+            applied_index=state.applied_index,
+            term=engine.role.term,
+            leader=engine.role.leader,
+            landmarks=((state.applied_index, state.applied_term),),
+            is_sole_voter=self._is_sole_voter(),
+        )
+
+    # The facts.
+
+    def _outlook(self, challenge: Challenge, hello: Hello) -> Outlook:
+        peer, claim = hello.sender, hello.claim
+        state, engine, own = self.driver.node.state, self.driver.engine, self.claim()
+        committed, is_foreign = 0, False
+        if claim is not None:
+            committed = challenge.heard.get(claim.lineage, challenge.applied_index)
+            is_foreign = self.acquaintances.record.foreign.get(peer) in claim.lives
+            is_foreign |= self._is_contradicted and claim.has_leader
+        return Outlook(
+            state.members,
+            state.applied_index,
+            own,
+            begins_alone=own.began_alone,
+            leads=engine.role.is_leader,
+            acknowledged=challenge.acknowledged,
+            replaced_at=engine.replaced_at(peer),
+            term_before=challenge.term,
+            committed=committed,
+            is_foreign=is_foreign,
+            replaces=self.driver.node.config.replaces_directories,
+        )
+
+    def _verdict(self, challenge: Challenge, hello: Hello, outlook: Outlook) -> Verdict:
+        state, claim = self.driver.node.state, hello.claim
+        if state.auth.is_used and hello.reads < NEWEST_AUTH_KIND:
+            return Verdict.TOO_OLD
+        if state.management.is_used and hello.reads < MANAGEMENT_KIND:
+            return Verdict.TOO_OLD
+        met = self.acquaintances.met(hello.sender)
+        is_overtaken = met != challenge.met and (
+            claim is None or met != Met(claim.incarnation, claim.lives[-1])
+        )
+        if is_overtaken:
+            return Verdict.AGAIN  # Another start of that member has greeted since.
+        return restrained(judge(outlook, hello.sender, claim, met), self.conduct, claim)
+
+    def _learn(
+        self, hello: Hello, claim: Claim, outlook: Outlook, mine: Verdict, theirs: Verdict
+    ) -> None:
+        """Draw the conclusions of a greeting for this member's own directory."""
+        peer, own = hello.sender, outlook.own
+        is_stranger = peer not in self._members()
+        doubt = doubt_after(self._doubts.get(peer, Doubt.NONE), outlook, claim, mine, theirs)
+        # A member with a leader knows all members; one without may be too old to know any.
+        known = self._doubts.keys() | self.disputes.keys()
+        if not is_stranger or peer in known or not (own.has_leader or len(known) >= STRANGERS_MAX):
+            self._note(hello, claim, outlook, (mine, theirs), doubt)
+        if own.standing != Standing.EMPTY:
+            self._heard.clear()
+        elif len(self._heard) < STRANGERS_MAX or claim.lineage in self._heard:
+            self._heard[claim.lineage] = max(claim.applied_index, self._heard.get(claim.lineage, 0))
+        if self._asks and not is_stranger and is_answer(claim, theirs):
+            self._answered.add(peer)
+        step = step_after(own, claim, mine, theirs, doubt)
+        if step is not Step.STAYS and self.departure is None:
+            is_other = mine in (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
+            loses = is_other and own.has_writes and not own.is_given_up
+            self.departure = Departure(step, hello.cluster_id, Contact(peer, "", hello.urls), loses)
+        self._review()
+
+    def _note(
+        self,
+        hello: Hello,
+        claim: Claim,
+        outlook: Outlook,
+        verdicts: tuple[Verdict, Verdict],
+        doubt: Doubt,
+    ) -> None:
+        peer = hello.sender
+        if verdicts[0] is Verdict.OTHER_HISTORY:
+            self.acquaintances.mark_foreign(peer, claim.lives[-1])
+        self._doubts[peer] = doubt
+        if doubt is Doubt.NONE:
+            del self._doubts[peer]
+        matter = matter_of(outlook, claim, *verdicts, they_replace=hello.replaces)
+        if matter is None:
+            self.disputes.pop(peer, None)
+        else:
+            self.disputes[peer] = Dispute(matter, claim)
+
+    def _remember(self, peer: int, claim: Claim) -> bool:
+        """Store durably what an accepted greeting says; return False if the disk is full."""
+        known, (named, named_at) = self.acquaintances, claim.names_you
+        is_admitted = self.standing is Standing.EMPTY and named == self.incarnation.number
+        if is_admitted and not known.admit(named_at):
+            return False
+        return known.meet(peer, Met(claim.incarnation, claim.lives[-1]), self._shown(claim))
+
+    def _shown(self, claim: Claim) -> tuple[int, int]:
+        return claim.knows_life, self.incarnation.lives[-1]
+
+    def _noted_landmarks(self) -> Sequence[Landmark]:
+        """Add those that the log has now to the known landmarks, and return all."""
+        state = self.driver.node.state
+        last = [(state.applied_index, state.applied_term)] if state.applied_index else []
+        logged = [each for each in self.driver.engine.landmarks if each[0] <= state.applied_index]
+        # After a crash the store may be behind what this member had applied.
+        known = [each for each in self._landmarks if each[0] <= state.applied_index]
+        self._landmarks = merged(known, logged, last)
+        return self._landmarks
+
+    def _members(self) -> set[int]:
+        return {*self.driver.node.state.members, *self.driver.engine.members}
+
+    def _lacks_own_entry(self) -> bool:
+        """Whether its log ends before its admission: the votes there are its predecessor's."""
+        return self.driver.journal.last_index < self.acquaintances.record.admitted_at
+
+    def _is_sole_voter(self) -> bool:
+        voters = [each for each, votes in self.driver.engine.members.items() if votes]
+        return voters == [self.member_id] and not self._lacks_own_entry()

@@ -1,17 +1,19 @@
 """The greeting between members: who, to whom, of which cluster; and the refusal.
 
 Encoded by hand. Decoding returns what was encoded or raises FrameError. Both ends send HELLO, the
-dialling one first; an end that does not accept a greeting sends REFUSE with a reason and closes
-the connection. A new release appends its fields after those that older ones read.
+dialling one first, and then a VERDICT on the other's data directory (`net.peers.connection`). An
+end that refuses for another reason sends REFUSE and closes the connection. A new release appends
+its fields after those that older ones read.
 """
 
 from enum import IntEnum
 from struct import Struct, error as StructError
 
-from attrs import frozen
+from attrs import field, frozen
 
 from core.apply.agreement import HASH_VERSION, Mark
 from core.cluster.incarnations import LIVES_MAX, Claim, Standing, Verdict
+from core.cluster.landmarks import LANDMARKS_MAX
 from core.model.members import take_texts, texts
 from net.peers.frames import FrameError
 
@@ -20,6 +22,8 @@ HELLO, REFUSE, PING, PONG = 0x10, 0x11, 0x12, 0x13
 SNAPSHOT = 3
 STATE = 0x14
 """The hash of the sender's state at an index; only for members whose greeting has a claim."""
+VERDICT = 0x15
+"""The verdict on a data directory; the dialling end adds its greeting, read anew."""
 
 VERSION_OLDEST = 1
 VERSION_NEWEST = 1
@@ -30,6 +34,9 @@ _CLAIM_MARK = b"DIR1"
 _LIFE = Struct(">Q")
 _READS = Struct(">4sB")
 _READS_MARK = b"CMD1"
+_STATE = Struct(">4sQQQQ??????B")
+_STATE_MARK = b"DIR2"
+_LANDMARK = Struct(">QQ")
 _URL_BYTES_MAX = 1024
 _MARK = Struct(">BQQ")
 _REFUSAL = Struct(">B")
@@ -51,7 +58,7 @@ class Refusal(IntEnum):
     NOT_NAMED = 9
     """The cluster's log does not name this data directory yet: try again."""
     FORGOTTEN = 10
-    """The cluster has accepted another data directory as this member: restart with an empty one."""
+    """Only release 0.1.1 sends it, and moves its files aside when it gets it."""
     OTHER_LINEAGE = 11
     """One of the two clusters has been restored from a snapshot since."""
 
@@ -61,25 +68,29 @@ REFUSALS = {
         Refusal.NOT_NAMED,
         "its data directory is not in the log of the cluster yet",
     ),
-    Verdict.IS_FORGOTTEN: (
-        Refusal.FORGOTTEN,
-        "the cluster does not accept this data directory for this member",
+    Verdict.OUTDATED: (
+        Refusal.NOT_NAMED,
+        "its data directory is an old copy, or was replaced",
     ),
     Verdict.YIELDS: (
         Refusal.NOT_NAMED,
-        "this member started a new cluster with an empty data directory; it now joins the old one",
+        "the data directory of the member that refuses is outdated",
     ),
     Verdict.OTHER_LINEAGE: (
         Refusal.OTHER_LINEAGE,
-        "one of the two clusters was restored from a snapshot: delete the data directory that you "
-        "do not want to keep",
+        "only one of the two data directories comes from the last restore of this cluster",
+    ),
+    Verdict.OTHER_HISTORY: (
+        Refusal.OTHER_LINEAGE,
+        "the two data directories have committed different entries",
     ),
     Verdict.TOO_OLD: (
         Refusal.WRONG_VERSION,
         "the cluster was upgraded: this member needs a newer release of Trine",
     ),
+    Verdict.AGAIN: (Refusal.NOT_NAMED, "the member accepts no connection now"),
 }
-"""The reason and text that are sent for each verdict that does not accept a greeting."""
+"""The text of each verdict that does not accept a greeting, and the reason for older releases."""
 
 
 @frozen
@@ -98,12 +109,19 @@ class Hello:
     """The sender's peer URLs."""
     reads: int = 0
     """The newest kind of command that the sender reads; 0 from a release that does not say."""
+    replaces: bool = field(default=True, kw_only=True)
+    """Whether the sender, as leader, replaces data directories without an operator's consent."""
 
     @property
     def version(self) -> int | None:
         """The newest version that both ends speak; None without one."""
         version = min(self.newest, VERSION_NEWEST)
         return version if version >= max(self.oldest, VERSION_OLDEST) else None
+
+    @property
+    def exchanges_verdicts(self) -> bool:
+        """Whether the sender answers a challenge; releases up to 0.1.1 judge the HELLO alone."""
+        return self.claim is not None and self.claim.successor != 0
 
 
 @frozen
@@ -124,7 +142,17 @@ def encode_hello(hello: Hello) -> bytes:
     if hello.claim is None:
         return head
     reads = _READS.pack(_READS_MARK, hello.reads) if hello.reads else b""
-    return head + _encode_claim(hello.claim, hello.urls) + reads
+    state = _encode_state(hello.claim, replaces=hello.replaces) if hello.exchanges_verdicts else b""
+    return head + _encode_claim(hello.claim, hello.urls) + reads + state
+
+
+def _encode_state(claim: Claim, *, replaces: bool) -> bytes:
+    head = _STATE.pack(
+        _STATE_MARK, claim.successor, claim.term, claim.leader, claim.knows_life, claim.has_writes,
+        claim.is_sole_voter, claim.began_alone, claim.abstains, claim.is_given_up, replaces,
+        len(claim.landmarks),
+    )  # fmt: skip
+    return head + b"".join(_LANDMARK.pack(*each) for each in claim.landmarks)
 
 
 def _encode_claim(claim: Claim, urls: tuple[str, ...]) -> bytes:
@@ -151,7 +179,31 @@ def decode_hello(body: bytes) -> Hello:
     reads = 0
     if rest.startswith(_READS_MARK) and len(rest) >= _READS.size:
         _, reads = _READS.unpack_from(rest)
-    return Hello(cluster_id, sender, target, life, oldest, newest, claim, urls, reads)
+        rest = rest[_READS.size :]
+    replaces = True
+    if claim is not None and rest.startswith(_STATE_MARK):
+        claim, replaces = _with_state(claim, rest)
+    return Hello(
+        cluster_id, sender, target, life, oldest, newest, claim, urls, reads, replaces=replaces
+    )
+
+
+def _with_state(claim: Claim, data: bytes) -> tuple[Claim, bool]:
+    try:
+        _, successor, term, leader, life, *flags, count = _STATE.unpack_from(data)
+        end = _STATE.size + count * _LANDMARK.size
+        landmarks = tuple(_LANDMARK.iter_unpack(data[_STATE.size : end]))
+    except StructError as error:
+        raise FrameError(f"a greeting with {len(data)} bytes about a log") from error
+    if count != len(landmarks) or count > LANDMARKS_MAX or not successor:
+        raise FrameError(f"a greeting that names {count} entries of a log")
+    has_writes, is_sole_voter, began_alone, abstains, is_given_up, replaces = flags
+    claim = claim._replace(
+        successor=successor, term=term, leader=leader, landmarks=landmarks, knows_life=life,
+        has_writes=has_writes, is_sole_voter=is_sole_voter, began_alone=began_alone,
+        abstains=abstains, is_given_up=is_given_up,
+    )  # fmt: skip
+    return claim, replaces
 
 
 def _decode_claim(data: bytes) -> tuple[Claim | None, tuple[str, ...], bytes]:
@@ -174,6 +226,19 @@ def _decode_claim(data: bytes) -> tuple[Claim | None, tuple[str, ...], bytes]:
         (names_you[0], names_you[1]),
     )  # fmt: skip
     return claim, urls, data[end:]
+
+
+def encode_verdict(verdict: Verdict, hello: Hello | None = None) -> bytes:
+    """Return the bytes of a VERDICT."""
+    return bytes([verdict]) + (b"" if hello is None else encode_hello(hello))
+
+
+def decode_verdict(body: bytes) -> tuple[Verdict, Hello | None]:
+    """Return a verdict and the greeting with it. One of a later release reads as AGAIN."""
+    if not body:
+        raise FrameError("a verdict of 0 bytes")
+    verdict = Verdict(body[0]) if body[0] in Verdict._value2member_map_ else Verdict.AGAIN
+    return verdict, decode_hello(body[1:]) if body[1:] else None
 
 
 def encode_mark(mark: Mark) -> bytes:

@@ -10,11 +10,14 @@ from net.raft.messages import ENTRY_BYTES_MAX
 
 FRAME_BYTES_MAX: Final = ENTRY_BYTES_MAX + (1 << 16)
 """Largest frame accepted from a member: a message with the longest entry, which travels alone."""
-GREETING_BYTES_MAX: Final = 4 << 10
-"""Largest frame before the greeting is accepted."""
+GREETING_BYTES_MAX: Final = 5 << 10
+"""Largest frame before the greeting is accepted. Earlier releases take 4 KiB: they get no
+landmarks."""
 GREETING_MS_MAX: Final = 5_000
 HALF_OPEN_MAX: Final = 32
 """Most connections at a time whose greeting is not accepted yet."""
+STRANGERS_MAX: Final = 32
+"""Most members outside the member list whose greetings are remembered."""
 OUTBOX_BYTES_MAX: Final = 32 << 20
 """Outbox of one member; further messages are dropped, and the engine sends them again."""
 
@@ -26,6 +29,9 @@ RETRY_MS_MAX: Final = 2_000
 CALL_MS: Final = 10_000
 """How long a member that founds a cluster alone waits for others to connect: some attempts of
 each."""
+ASK_MS: Final = 5_000
+"""How long a founder or the only voter waits at its start for the members that it knows: each has
+dialled by then (`YIELD_MS`, `RETRY_MS_MAX`)."""
 STEADY_MS: Final = 5_000
 """After a connection that lasted so long, the next attempt comes soon."""
 YIELD_MS: Final = 1_000

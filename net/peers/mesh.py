@@ -18,12 +18,14 @@ from typing import Protocol
 from attrs import define, field, frozen
 
 from core.apply.agreement import Mark
+from core.cluster.conduct import Conduct
+from core.cluster.disputes import ADVICE
 from core.cluster.incarnations import Standing, Verdict
 from core.model.codec import NEWEST_KIND
 from net.observe.telemetry import Logger
 from net.peers.backoff import Backoff
-from net.peers.connection import PeerConnection
-from net.peers.greeter import Greeter
+from net.peers.connection import NOT_NOW, PeerConnection
+from net.peers.greeter import Challenge, Greeter
 from net.peers.hello import (
     REFUSALS,
     STATE,
@@ -176,6 +178,10 @@ class Mesh:
     """Last time that no member was missing, or that missing ones were logged."""
     _told_state: Mark | None = field(default=None, init=False)
     _strangers: dict[PeerConnection, None] = field(factory=dict[PeerConnection, None], init=False)
+    _challenges: dict[PeerConnection, Challenge] = field(
+        factory=dict[PeerConnection, Challenge], init=False
+    )
+    """For each connection that is not open yet: what this member knew before it spoke there."""
     _now_ms: int = field(default=0, init=False)
     _look_ms: int = field(default=0, init=False)
     _is_closed: bool = field(default=False, init=False)
@@ -187,6 +193,8 @@ class Mesh:
         self._arrivals = arrivals
         self._dirty = dirty
         self.dialler.start(wake)
+        if self.greeter is not None:
+            self.greeter.review()
 
     def tick(self, now_ms: int) -> int | None:
         """Dial members whose attempt is due; return the time of the next call in ms."""
@@ -194,12 +202,16 @@ class Mesh:
         if self._is_closed:
             return None
         self.dialler.deliver()
+        if (greeter := self.greeter) is not None and not greeter.is_calm:
+            self._review(greeter)
         if now_ms >= self._look_ms:
             self._look_ms = now_ms + ROSTER_MS
             self._follow_roster()
-            if self.greeter is not None:
-                self._tell_state(self.greeter)
-                self._warn_of_missing(self.greeter)
+            if greeter is not None:
+                greeter.keep_house()
+                self._judge_links(greeter)
+                self._tell_state(greeter)
+                self._warn_of_missing(greeter)
         due_ms = self._look_ms - ROSTER_MS + ROSTER_MS_MAX
         for member, peer in self._peers.items():
             if peer.connection is not None or peer.is_dialling:
@@ -250,19 +262,40 @@ class Mesh:
 
     def judge(self, connection: PeerConnection, hello: Hello) -> Hello | tuple[Refusal, str]:
         """Return why the other end is refused, or else this end's greeting."""
-        refused = (
-            self._refusal(connection, hello)
-            or self._stranger(connection, hello)
-            or self._rivalry(connection, hello)
-        )
-        if refused is not None:
+        greeter = self.greeter
+        refused = self._refusal(connection, hello)
+        if refused is None and greeter is not None:
+            if not connection.is_dialled:
+                self._challenges[connection] = greeter.challenge(hello.sender)
+            if not hello.exchanges_verdicts:
+                refused = self._older_release(greeter, connection, hello)
+        elif refused is None:
+            refused = self._stranger(hello)
+        refused = refused or self._rivalry(connection, hello)
+        return refused or self._greeting(hello.sender, hello)
+
+    def weigh(
+        self, connection: PeerConnection, theirs: Verdict | None
+    ) -> Verdict | tuple[Refusal, str]:
+        """Return the verdict on the other end's data directory, or another reason to refuse it."""
+        greeter, hello, challenge = self.greeter, connection.theirs, self._challenges[connection]
+        assert greeter is not None, "INV-INCARNATION-COUNTED"
+        assert hello is not None, "INV-PEER-JUDGED"
+        if theirs is None:
+            return greeter.propose(challenge, hello)
+        if (refused := self._refusal(connection, hello)) is not None:
             return refused
-        return self._greeting(hello.sender)
+        verdict = greeter.settle(challenge, hello, theirs, connection.verdict)
+        self._settled(greeter, hello)
+        if verdict is theirs is Verdict.COUNTS:
+            return self._stranger(hello) or self._rivalry(connection, hello) or verdict
+        return verdict
 
     @vital
     def opened(self, connection: PeerConnection) -> None:
         """Make this connection the member's link, in place of an older one."""
         self._strangers.pop(connection, None)
+        self._challenges.pop(connection, None)
         member = connection.peer
         peer = self._peers.get(member) or self._begin(member)
         if connection.is_dialled:
@@ -302,8 +335,9 @@ class Mesh:
     def ended(self, connection: PeerConnection) -> None:
         """Handle the end of a connection, and schedule the next attempt."""
         self._strangers.pop(connection, None)
+        self._challenges.pop(connection, None)
         if connection.refusal is Refusal.FORGOTTEN and self.greeter is not None:
-            self._check_forgotten(connection)
+            self._check_forgotten(self.greeter, connection)
         if not connection.is_open:
             self._failed(connection)
             return
@@ -325,8 +359,8 @@ class Mesh:
             )
         self._arrivals.link_down(member)
 
-    def _check_forgotten(self, connection: PeerConnection) -> None:
-        """Restart with an empty directory if the refusal comes from a member of this cluster."""
+    def _check_forgotten(self, greeter: Greeter, connection: PeerConnection) -> None:
+        """Pass on a refusal of release 0.1.1, if it comes from a member of this cluster."""
         theirs, mine = connection.theirs, connection.mine
         member = theirs.sender if theirs is not None else mine.target if mine is not None else 0
         contact = self.roster.contacts.get(member)
@@ -336,7 +370,8 @@ class Mesh:
         if contact is not None and (
             self.me.is_pinned or speaks_for(connection.info, member, self.roster.contacts)
         ):
-            self._forgotten(contact)
+            greeter.refused_by_older_release(self.me.cluster_id, contact)
+            self._depart(greeter)
 
     # Checks of a greeting.
 
@@ -347,7 +382,7 @@ class Mesh:
                 Refusal.WRONG_VERSION,
                 f"it supports protocol versions {hello.oldest} to {hello.newest}",
             )
-        if hello.cluster_id != me.cluster_id:
+        if hello.cluster_id != me.cluster_id and not self._is_sought(hello):
             return (
                 Refusal.WRONG_CLUSTER,
                 f"cluster {hello.cluster_id:x} is not {me.cluster_id:x}",
@@ -363,23 +398,32 @@ class Mesh:
             return Refusal.WRONG_CERTIFICATE, f"its certificate does not speak for {sender:x}"
         return None
 
-    def _stranger(self, connection: PeerConnection, hello: Hello) -> tuple[Refusal, str] | None:
-        """Refuse peers that are not members, and data directories that are not accepted."""
-        sender = hello.sender
-        verdict = Verdict.COUNTS
-        if self.greeter is not None:
-            verdict = self.greeter.judge(sender, hello.claim, hello.reads)
-        if verdict is Verdict.YIELDS:
-            self._forgotten(Contact(sender, "", hello.urls))
-            return REFUSALS.get(verdict)
-        self._warn_of_company(hello)
-        if verdict is Verdict.WAITS:
-            self._warn_of_lost_quorum(sender)
-        elif verdict is Verdict.COUNTS and self._lacks_entry_of(hello):
-            self._ahead.add(sender)
-        elif sender not in self.roster.known:
-            return Refusal.UNKNOWN_MEMBER, f"member {sender:x} is not in the member list"
-        return REFUSALS.get(verdict)
+    def _is_sought(self, hello: Hello) -> bool:
+        """Whether another cluster lists this member, which has founded a cluster of its own.
+
+        A recovered cluster has another id than its first member's flags give. That member then
+        answers under this id, to be replaced; it never accepts such a connection.
+        """
+        greeter, claim = self.greeter, hello.claim
+        if greeter is None or claim is None or hello.target != self.me.member_id:
+            return False
+        return greeter.is_alone and claim.standing >= Standing.UNNAMED
+
+    def _older_release(
+        self, greeter: Greeter, connection: PeerConnection, hello: Hello
+    ) -> tuple[Refusal, str] | None:
+        """Judge the one greeting that a release up to 0.1.1 sends. It may be late."""
+        verdict = greeter.settle(self._challenges[connection], hello, None, None)
+        self._settled(greeter, hello)
+        return REFUSALS.get(verdict) or self._stranger(hello)
+
+    def _stranger(self, hello: Hello) -> tuple[Refusal, str] | None:
+        """Refuse a peer that is not a member."""
+        if self._lacks_entry_of(hello):
+            self._ahead.add(hello.sender)
+        elif hello.sender not in self.roster.known:
+            return Refusal.UNKNOWN_MEMBER, f"member {hello.sender:x} is not in the member list"
+        return None
 
     def _lacks_entry_of(self, hello: Hello) -> bool:
         """Whether a member is unknown because the entry that adds it is not applied here yet."""
@@ -387,53 +431,7 @@ class Mesh:
         if greeter is None or claim is None or hello.sender in self.roster.known:
             return False
         is_behind = claim.named_at > greeter.driver.node.state.applied_index
-        return is_behind or greeter.claim().standing == Standing.EMPTY
-
-    def _warn_of_lost_quorum(self, member: int) -> None:
-        """Warn that a member's new data directory waits for a leader to enter it in the log."""
-        greeter = self.greeter
-        if greeter is None or greeter.claim().standing == Standing.EMPTY:
-            return
-        if not greeter.is_alone and not greeter.claim().has_leader:
-            self.log.warn_every(
-                LOST_QUORUM_LOG_MS,
-                "a member lost its data directory and cannot rejoin without a leader: start the "
-                "other members; if they are lost for good, stop this one and run: trine recover",
-                member=f"{member:x}",
-            )
-
-    def _warn_of_company(self, hello: Hello) -> None:
-        """Warn that another cluster, without a quorum, has this member in its table.
-
-        This member founded a cluster of its own. Only an operator can tell which of the two has
-        the right data.
-        """
-        greeter, claim = self.greeter, hello.claim
-        if greeter is None or claim is None or not greeter.is_alone:
-            return
-        if claim.standing >= Standing.UNNAMED:
-            self.log.warn_every(
-                LOST_QUORUM_LOG_MS,
-                "this member started a new cluster with an empty data directory, but another one "
-                "lists it in an older cluster that has no quorum: if your data is there, stop this "
-                "member and run trine recover on the data directory of the other one",
-                member=f"{hello.sender:x}",
-                urls=hello.urls,
-            )
-
-    def contradicted(self) -> None:
-        """Restart with an empty directory: a quorum committed other entries than this member."""
-        if self.greeter is not None:
-            self._forgotten(None)
-
-    @vital
-    def _forgotten(self, by: Contact | None) -> None:
-        """Restart with an empty directory: the cluster has accepted another one as this member."""
-        assert self.greeter is not None, "INV-INCARNATION-COUNTED"
-        known = {by.id: by} if by is not None and by.urls else {}
-        known |= {each: contact for each, contact in self.roster.contacts.items() if contact.urls}
-        known.pop(self.me.member_id, None)
-        self.greeter.forgotten(tuple(known.values()))
+        return is_behind or greeter.standing is Standing.EMPTY
 
     def _rivalry(self, connection: PeerConnection, hello: Hello) -> tuple[Refusal, str] | None:
         """Refuse the second connection of a pair if the first one has the right dialler."""
@@ -450,20 +448,70 @@ class Mesh:
         """Whether this member is the one that should dial the other: it has the higher id."""
         return self.me.member_id > member
 
-    def _greeting(self, target: int) -> Hello:
+    def _greeting(self, target: int, theirs: Hello | None = None) -> Hello:
+        """Return this member's greeting as of now; `theirs`: the one that it answers."""
         me, greeter = self.me, self.greeter
         if greeter is None:
             return Hello(me.cluster_id, me.member_id, target, me.life)
-        own = self.roster.contacts.get(me.member_id)
+        own, claim = self.roster.contacts.get(me.member_id), greeter.claim(target)
+        if theirs is None or not theirs.exchanges_verdicts:
+            claim = claim._replace(landmarks=())
         return Hello(
-            me.cluster_id,
+            me.cluster_id if theirs is None else theirs.cluster_id,
             me.member_id,
             target,
             me.life,
-            claim=greeter.claim(target),
+            claim=claim,
             urls=() if own is None else own.urls,
             reads=NEWEST_KIND,
+            replaces=greeter.driver.node.config.replaces_directories,
         )
+
+    # What follows from greetings.
+
+    def contradicted(self) -> None:
+        """Close all links, to be judged anew: a quorum committed other entries than this member."""
+        if self.greeter is not None:
+            self.greeter.contradicted()
+            for member in self._peers:
+                self.end(member, "a quorum has committed other entries than this member")
+
+    def _settled(self, greeter: Greeter, hello: Hello) -> None:
+        """Tell the operator what a greeting has shown, and follow it."""
+        if (dispute := greeter.disputes.get(hello.sender)) is not None and not greeter.departure:
+            self.log.warn_every(
+                LOST_QUORUM_LOG_MS,
+                ADVICE[dispute.matter],
+                member=f"{hello.sender:x}",
+                urls=hello.urls,
+                its_applied_index=dispute.claim.applied_index,
+                applied_index=greeter.driver.node.state.applied_index,
+            )
+        self._judge_links(greeter)
+        self._depart(greeter)
+
+    def _review(self, greeter: Greeter) -> None:
+        greeter.review(self._now_ms)
+        if greeter.conduct is Conduct.ABSTAINS:
+            self._judge_links(greeter)
+
+    def _judge_links(self, greeter: Greeter) -> None:
+        """Close the links that the member table or this member's conduct no longer allows."""
+        for member, peer in self._peers.items():
+            hello = None if peer.connection is None else peer.connection.theirs
+            if hello is not None and not greeter.allows(hello):
+                self.end(member, "one of the two data directories must be checked again")
+
+    @vital
+    def _depart(self, greeter: Greeter) -> None:
+        """Have this member restart, if the greeter says so."""
+        if greeter.departure is None:
+            return
+        by = greeter.departure.by
+        known = {by.id: by} if by.urls else {}
+        known |= {each: contact for each, contact in self.roster.contacts.items() if contact.urls}
+        known.pop(self.me.member_id, None)
+        greeter.forgotten(tuple(known.values()))
 
     # State hashes.
 
@@ -502,11 +550,11 @@ class Mesh:
             return
         if self.greeter.heard(connection.peer, mark):
             self.log.error(
-                "the data of this member differs from that of a majority at the same index; "
-                "rejoining with an empty data directory",
+                "the data of this member differs from that of a majority at the same index; it "
+                "serves no client, and gets the data anew once the leader has agreed",
                 index=mark.at,
             )
-            self.contradicted()
+            self._review(self.greeter)
 
     # Dialling.
 
@@ -538,11 +586,14 @@ class Mesh:
         def done(result: Dialled | str) -> None:
             peer.is_dialling = False
             if isinstance(result, str):
+                self._unreached(contact.id)
                 self._again(peer, contact, result)
             elif self._is_closed or peer.connection is not None:
                 result.abandon()
             else:
                 connection = self._connection(result.info, self._greeting(contact.id))
+                if self.greeter is not None:
+                    self._challenges[connection] = self.greeter.challenge(contact.id)
                 peer.is_dialling = True  # Until the other end has accepted or refused.
                 result.adopt(connection)
 
@@ -561,7 +612,7 @@ class Mesh:
     def _failed(self, connection: PeerConnection) -> None:
         """Handle a connection that ended before it was accepted: log it, and dial again."""
         if connection.mine is None:
-            if connection.reason != _ALREADY:
+            if connection.reason not in (_ALREADY, NOT_NOW):
                 self._tell_refused(connection, connection.reason)
             return
         member = connection.mine.target
@@ -573,13 +624,19 @@ class Mesh:
         is_certain = self.me.is_pinned or speaks_for(connection.info, member, self.roster.contacts)
         if connection.refusal is Refusal.REMOVED_MEMBER and is_certain:
             self._arrivals.removed(member)
+        if connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
+            self._unreached(member)
         self._again(peer, contact, connection.reason)
+
+    def _unreached(self, member: int) -> None:
+        if self.greeter is not None:
+            self.greeter.unreached(member)
 
     def _again(self, peer: _Peer, contact: Contact, reason: str) -> None:
         peer.due_ms = self._now_ms + peer.backoff.failed()
         if peer.connection is None and not self._is_closed:
             self._arrivals.unreached(contact.id)
-        if peer.connection is None and reason != peer.told and not self._is_closed:
+        if peer.connection is None and reason not in (peer.told, NOT_NOW) and not self._is_closed:
             peer.told = reason
             self.log.warn(
                 "cannot connect to a member; retrying",

@@ -144,13 +144,16 @@ class MemberPeers:
         self._inputs.append(PeerMessage(peer, channel, body))
 
     def _tell_refused(self) -> None:
-        """Log that the engine rejected messages; restart if a quorum contradicts this member."""
-        refused = self.snapshots.driver.engine.refused_frames
+        """Log that the engine rejected messages; if they show another history, greet anew."""
+        engine = self.snapshots.driver.engine
+        refused = engine.refused_frames
         self.metrics.peer_frames_refused_total = refused
         self.log.warn_every(
             STRANGER_LOG_MS, "ignored an invalid Raft message", refused_so_far=refused
         )
-        if self.snapshots.driver.engine.is_contradicted:
+        if engine.rival:
+            self.links.end(engine.rival, "it leads in a term that has another leader")
+        if engine.is_contradicted:
             self.when_contradicted()
 
     def measured(self, peer: int, round_trip_us: int) -> None:

@@ -9,6 +9,7 @@ exception out of it ends the member.
 from collections.abc import Callable, Iterable, Sequence
 from typing import cast
 
+from core.cluster.landmarks import of_log
 from core.model.tuples import new
 from net.raft import replicator as raft
 from net.raft.decisions import RaftDecisions
@@ -160,6 +161,17 @@ class RaftEngine:
         """Whether a quorum committed something else than this member, which then must not serve."""
         return self._follower.is_contradicted
 
+    @property
+    def rival(self) -> int:
+        """The member that last claimed to lead in a term that has another leader; 0 for none."""
+        return self._follower.rival
+
+    @property
+    def landmarks(self) -> Sequence[tuple[int, int]]:
+        """The landmarks of the committed entries that the log holds."""
+        log = self._replica.log
+        return of_log(log.base_index, self._replica.commit, log.term_at)
+
     def step(self, now_ms: int, inputs: Sequence[raft.RaftInput]) -> RaftOutput:
         """Take inputs in order; return what must be done before the next step."""
         replica = self._replica
@@ -276,6 +288,8 @@ class RaftEngine:
                 self._snapshot(given)
             case raft.SnapshotInstalled():
                 self._installed(given)
+            case raft.Withhold(is_withheld):
+                self._withhold(is_withheld=is_withheld)
             case raft.Transfer():
                 self._transfer(given)
             case _:
@@ -315,6 +329,14 @@ class RaftEngine:
             self._leader.change(given)
         else:
             self._replica.out.resolved.append(Outcome(given.token, refused=True))
+
+    def _withhold(self, *, is_withheld: bool) -> None:
+        replica = self._replica
+        self._votes.is_withheld = is_withheld
+        if is_withheld and replica.decisions.is_leader:
+            self._resign()
+        elif not is_withheld and replica.membership.voters == [replica.me]:
+            self._election_timer.due_ms = replica.now_ms
 
     def _link(self, peer: int, *, up: bool) -> None:
         replica = self._replica

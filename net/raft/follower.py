@@ -66,6 +66,8 @@ class Follower:
     """Number of messages that contradict what is committed."""
     is_contradicted: bool = False
     """Whether a leader has claimed for long that a quorum committed something else."""
+    rival: int = field(default=0, kw_only=True)
+    """The member that last claimed to lead in a term that has another leader."""
     _contradiction: tuple[int, int, int] | None = None
     """The leader that claims so: (member, term, since when in ms)."""
     _acked: tuple[int, int, int] = (0, 0, 0)
@@ -78,6 +80,9 @@ class Follower:
         replica, log = self.replica, self.replica.log
         decisions = replica.decisions
         if peer != replica.leader and replica.leader and message.term == replica.term:
+            # INV-ONE-LEADER: a voter has lost its disk's memory of a vote, or a copy leads.
+            self.refused += 1
+            self.rival = peer
             return
         room = replica.room
         if room.is_limited and not self._may_hold(message):

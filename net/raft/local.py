@@ -74,6 +74,16 @@ class LocalEngine:
         return 0
 
     @property
+    def rival(self) -> int:
+        """Always 0: no other member can lead."""
+        return 0
+
+    @property
+    def landmarks(self) -> Sequence[tuple[int, int]]:
+        """None: no other member compares them."""
+        return ()
+
+    @property
     def is_contradicted(self) -> bool:
         """Always false: there is no peer whose log could contradict this one."""
         return False

@@ -178,6 +178,12 @@ class Transfer(NamedTuple):
     target: int
 
 
+class Withhold(NamedTuple):
+    """Whether this member must neither campaign nor lead: its data directory is in doubt."""
+
+    is_withheld: bool
+
+
 class Tick(NamedTuple):
     """Time passed; there is no other input."""
 
@@ -198,6 +204,7 @@ RaftInput = (
     | SnapshotInstalled
     | Transfer
     | ChangeMember
+    | Withhold
     | Tick
 )
 
@@ -325,6 +332,16 @@ class Replicator(Protocol):
     @property
     def is_contradicted(self) -> bool:
         """Whether a quorum has committed something else than this member: it must not serve."""
+        ...
+
+    @property
+    def rival(self) -> int:
+        """The member that last claimed to lead in a term that has another leader; 0 for none."""
+        ...
+
+    @property
+    def landmarks(self) -> Sequence[tuple[int, int]]:
+        """The landmarks (`core.cluster.landmarks`) of the committed entries that the log holds."""
         ...
 
     def match_of(self, member: int) -> int:

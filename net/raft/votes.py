@@ -27,6 +27,8 @@ class Votes:
     replica: Replica
     elections: ElectionTimer
     linked: set[int]
+    is_withheld: bool = False
+    """As of the last `Withhold`."""
 
     def take(
         self,
@@ -81,7 +83,8 @@ class Votes:
         may_vote = replica.membership.may_vote(replica.me, replica.commit)
         may_write = replica.term_is_durable and not replica.room.is_held
         keeps_up = replica.room.disk is DiskState.KEEPS_UP
-        return may_vote and not replica.installing and may_write and keeps_up
+        is_free = not (replica.installing or self.is_withheld)
+        return may_vote and is_free and may_write and keeps_up
 
     def on_election_timeout(self) -> None:
         """Start a PreVote round, as no leader was heard; campaign at once if alone."""

@@ -41,6 +41,9 @@ class EncryptedDisk:
     def unlink(self, path: str) -> None:
         self.plain.unlink(path)
 
+    def remove_directory(self, path: str) -> None:
+        self.plain.remove_directory(path)
+
     def list_directory(self, path: str) -> list[str]:
         return self.plain.list_directory(path)
 

@@ -119,12 +119,15 @@ class Config:
     """How to join, k8s-dqlite's way; None once this member has joined."""
     joined: Joined | None = None
     """What the cluster answered when this member joined, before its first start."""
+    successor: int | None = None
+    """Set while it rejoins on new files: their incarnation, or 0 if they draw one."""
     trust: TrustStore | None = None
     """In a cluster with tokens: what the TLS options ask about each key."""
     join_token: JoinToken | None = None
     """None once this member has joined."""
     failure_domain: int = 0
     strict_reconfig: bool
+    replaces_directories: bool = True
     heartbeat_ms: int
     election_ms: int
     learners_max: int

@@ -476,6 +476,13 @@ _CLUSTER: Final = Section(
             "Refuse membership changes that would cost the quorum.",
         ),
         Flag(
+            "replace-data-directories",
+            "bool",
+            "true",
+            "As leader, accept a new data directory for a member that lost its own or runs on an "
+            "old copy. If false, an operator must run trine rejoin on that member.",
+        ),
+        Flag(
             "snapshot-catchup-entries",
             "number",
             "5000",

@@ -14,12 +14,13 @@ from struct import Struct, error as StructError
 
 from attrs import evolve
 
-from core.cluster.incarnations import LIVES_MAX
+from core.cluster.incarnations import kept_lives
 from core.model.members import ChangeKind, Member
 from core.model.settings import NodeConfig
 from net.disk import DiskFull
 from net.journal import Journal
 from net.peers.greeter import Incarnation
+from net.peers.known_members import KnownMembers
 from net.raft.changes import change_of
 from net.store import meta
 from net.store.batch import Batch, Note
@@ -33,9 +34,16 @@ _OWNER = Struct(">Q")
 _LIFE = Struct(">Q")
 
 
-def identify(journal: Journal, store: Store, bits: Callable[[int], int]) -> Incarnation:
+def identify(
+    journal: Journal,
+    store: Store,
+    bits: Callable[[int], int],
+    known: KnownMembers | None = None,
+    successor: int = 0,
+) -> Incarnation:
     """Return the incarnation of the directory, including this start; a new one if it has none.
 
+    `known` says which starts other members remember. A new directory is `successor`, unless 0.
     Raises RefusedToStartError if the files come from two directories.
     """
     number, lives = _owner(journal.owner)
@@ -47,7 +55,7 @@ def identify(journal: Journal, store: Store, bits: Callable[[int], int]) -> Inca
             f"{'from before the restore' if is_restored else 'that of another one'}; move it away "
             "(--wal-dir, or the folder journal), or put back the store that it belongs to"
         )
-    number = noted or number or bits(64) or 1
+    number = noted or number or successor or bits(64) or 1
     if not noted:
         # The store first, durably: if the journal names an owner, so does the store.
         _note(store, {meta.INCARNATION_NOTE: meta.hexadecimal(number)})
@@ -57,14 +65,26 @@ def identify(journal: Journal, store: Store, bits: Callable[[int], int]) -> Inca
     before = lives or (_noted_lives(store) if noted else ())
     if not noted and journal.last_index:
         before = (FIRST_RELEASE_LIFE,)
-    lives = (*before, bits(64))[-LIVES_MAX:]
+    life = bits(64) or 1
+    lives = tuple(kept_lives((*before, life), _remembered(known, before)))
     with suppress(DiskFull):
         _note(store, {meta.LIVES_NOTE: " ".join(map(meta.hexadecimal, lives))})
     try:
         journal.own(_OWNER.pack(number) + b"".join(map(_LIFE.pack, lives)))
     except DiskFull:
         lives = lives[:-1] or lives  # The start before this one stands for both.
-    return Incarnation(number, lives, meta.noted_id(store.meta, meta.LINEAGE_NOTE))
+    lineage = meta.noted_id(store.meta, meta.LINEAGE_NOTE)
+    return Incarnation(number, lives, lineage, successor=life)
+
+
+def _remembered(known: KnownMembers | None, before: Sequence[int]) -> set[int]:
+    """Return the starts of this directory that other members may remember."""
+    if known is None:
+        return set()
+    # Release 0.1.1 did not record them: it is most likely the last one.
+    for member in known.record.met.keys() - known.record.shown.keys() if before else ():
+        known.show(member, (before[-2:][0], before[-1]))
+    return {life for lives in known.record.shown.values() for life in lives}
 
 
 def configured_for(config: NodeConfig, incarnation: Incarnation) -> NodeConfig:

@@ -11,7 +11,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
-from attrs import evolve
 
 from core.model.limits import shortest_lease_s
 from core.node import NodeConfig
@@ -31,24 +30,22 @@ from net.journal import JournalDamaged, JournalFailed, JournalUnreadable
 from net.observe.metrics import Metrics, rpc_table
 from net.observe.slow_requests import SlowLog
 from net.observe.telemetry import DEBUG, Logger
-from net.peers.hello import Contact
 from net.store.encrypted_disk import EncryptedDisk
 from net.store.errors import StoreError
 from net.transport.boundary import Boundary
 from net.transport.listen import ListenError
 from net.transport.reactor import Reactor
 from net.transport.tls import TlsConfigError
-from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
 from server.process.compactor import Compactor
+from server.process.departures import Departures, Restart, next_start
 from server.process.disk_space import has_room
 from server.process.identity import member_id
 from server.process.member_view import ControlServices
 from server.process.monitor import Monitor
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
-from server.process.rejoining import Return, come_back, leave
 from server.process.verifier import Verifier
 from server.version import TRINE_BUILD
 
@@ -70,21 +67,17 @@ as in etcd."""
 async def run_member(config: Config, log: Logger, ground: Platform | None = None) -> int:
     """Serve until a signal or the platform stops it; return the exit code.
 
-    If the cluster no longer accepts the data directory, the member restarts here with an empty one.
+    If the cluster no longer accepts the data directory, the member restarts here with new files.
     """
     ground = OsPlatform() if ground is None else ground
     try:
         while True:
             where = ground.directory(config)
-            if (joined := come_back(where)) is not None:
-                config = evolve(config, joined=joined)
-            ended = await _run(config, log, ground)
+            with next_start(config, where, log) as now:
+                ended = await _run(now, log, ground)
             if isinstance(ended, int):
                 return ended
-            aside = leave(where, ended, _stamp(ground))
-            if aside:
-                log.warn("moved the old data of this member aside; delete it once the cluster is "
-                         "healthy", path=aside)  # fmt: skip
+            ended(where, _stamp(ground))
     except (
         RefusedToStartError,
         DiskLocked,
@@ -118,7 +111,7 @@ def _stamp(ground: Platform) -> str:
     return parsedate_to_datetime(ground.date()).strftime("%Y%m%dT%H%M%SZ")
 
 
-async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
+async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
     """Serve once; return the exit code, or how the member restarts."""
     metrics = Metrics(rpc=rpc_table(has_handling=config.metrics_extensive))
     boundary = Boundary(log, metrics.internal_errors)
@@ -136,9 +129,12 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
     port.start(sockets.wake)
     endpoint.reactor = reactor
     port.when_removed(lambda: reactor.stop(REMOVED_MS))
-    back: list[Return] = []
+    departures = None
     if opened.greeter is not None:
-        opened.greeter.when_forgotten = partial(_forgotten, opened, reactor, log, back)
+        departures = Departures(
+            opened.greeter, port, partial(reactor.stop, 0), log,
+            is_on_new_files=config.successor is not None,
+        )  # fmt: skip
     attendance = ControlServices(opened, port, config, log, ground, wake=reactor.wake)
     endpoint.control = attendance.control
     code = EXIT_FAILED
@@ -172,7 +168,8 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Return:
     # After an error write nothing more: the state in memory may be wrong.
     if code == EXIT_OK:
         code = _close(opened, port, log)
-    return back[0] if back and code == EXIT_OK else code
+    restart = None if departures is None else departures.restart
+    return restart if restart is not None and code == EXIT_OK else code
 
 
 def _close(opened: Opened, port: ClientPort, log: Logger) -> int:
@@ -222,29 +219,6 @@ def _serve_tokens(
     TrustService(parts, config.trust, nursery).start(services.control)
 
 
-def _forgotten(
-    opened: Opened, reactor: Reactor, log: Logger, back: list[Return], by: Sequence[Contact]
-) -> None:
-    """The cluster accepts another data directory for this member: stop serving at once."""
-    driver, identity, greeter = opened.driver, opened.identity, opened.greeter
-    assert greeter is not None, "INV-INCARNATION-COUNTED"
-    has_data = driver.journal.last_index != greeter.incarnation.founding_index
-    tell = log.warn if has_data else log.info
-    tell(
-        "the cluster does not accept this data directory for this member: it was replaced, "
-        "restored from an old copy, or started as a separate cluster; rejoining with an empty one"
-        if has_data
-        else "the cluster exists already; joining it",
-        cluster=f"{identity.cluster_id:x}",
-        member=f"{identity.member_id:x}",
-        told_by=[f"{each.id:x}" for each in by],
-    )
-    members = tuple(KnownMember(each.id, each.name, each.urls) for each in by)
-    joined = Joined(identity.cluster_id, identity.member_id, members)
-    back.append(Return(joined, has_data))
-    reactor.stop(0)
-
-
 def _node_config(config: Config, ground: Platform) -> NodeConfig:
     return NodeConfig(
         member_id=0,
@@ -257,6 +231,7 @@ def _node_config(config: Config, ground: Platform) -> NodeConfig:
         client_urls=config.advertise_client,
         failure_domain=config.failure_domain,
         is_strict=config.strict_reconfig,
+        replaces_directories=config.replaces_directories,
         learners_max=config.learners_max,
         voters_wanted=VOTERS if config.is_dqlites else 0,
         stand_bys_wanted=STAND_BYS if config.is_dqlites else 0,

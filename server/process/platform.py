@@ -173,7 +173,8 @@ class OsPlatform:
         plain = Directory(RealDisk(), config.data_dir, config.journal_dir)
         if self._encrypted is None and (source := config.encryption.source) is not None:
             self._encrypted = plain.with_keys(Keyring(source.read))
-        return self._encrypted or plain
+        where = self._encrypted or plain
+        return where if config.successor is None else where.for_rejoining()
 
     def open(self, config: Config, node: NodeConfig, metrics: Metrics, log: Logger) -> Opened:
         """Recover the member from its directory, with data of an etcd that ran there before."""
@@ -201,6 +202,7 @@ class OsPlatform:
         return open_member(
             self.directory(config), node, metrics, log,
             identity=identity, founders=founders, engine=engine, bits=self.bits,
+            successor=config.successor or 0,
         )  # fmt: skip
 
     def peers(

@@ -14,7 +14,7 @@ import gc
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing
 
-from attrs import evolve, frozen
+from attrs import evolve, field, frozen
 
 from core.events.inputs import Committed
 from core.model.ids import Index, Term
@@ -35,6 +35,7 @@ from net.journal.reserve import RESERVE_BYTES
 from net.native.twins import is_native
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
+from net.peers.consent import Consent
 from net.peers.greeter import Greeter
 from net.peers.known_members import KnownMembers
 from net.raft import replicator as raft
@@ -54,7 +55,9 @@ from net.store.meta import (
     FOUNDERS_NOTE,
     JOURNAL_BEGINS,
     JOURNAL_NOTE,
+    LINEAGE_NOTE,
     STATE_NOTE,
+    noted_id,
     read as read_meta,
 )
 from net.store.store import Store
@@ -74,6 +77,7 @@ from server.process.refusals import RefusedToStartError as RefusedToStartError
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 """Creates the engine of a member from its ID and the content of its journal."""
 
+REJOINING = "rejoining"
 TRIAL = "room.new"
 """Name of the file that is written and deleted to check whether a full disk has space again."""
 
@@ -89,6 +93,13 @@ class Directory:
     segment_bytes: int = SEGMENT_BYTES
     reserve_bytes: int = RESERVE_BYTES
     pace: Pace = DEFAULT_PACE
+    home: str = field(default="", kw_only=True)
+    """For the new files of a member that rejoins: its data directory, which has the reserve."""
+
+    def for_rejoining(self) -> "Directory":
+        """Return where a member that rejoins keeps its new files."""
+        data, journal = f"{self.data}/{REJOINING}", f"{self.journal}/{REJOINING}"
+        return evolve(self, data=data, journal=journal, home=self.data)
 
     def with_keys(self, keyring: Keyring | None) -> "Directory":
         """Return these directories with a disk and a VFS that encrypt, if there are keys."""
@@ -133,13 +144,15 @@ def open_member(
     founders: Sequence[Member] = (),
     engine: Engine | None = None,
     bits: Callable[[int], int] | None = None,
+    successor: int = 0,
 ) -> Opened:
     """Open, verify, replay. Raises RefusedToStartError, and the errors of disk, journal and store.
 
     The first start writes `identity` and `founders`, the first members of the cluster's log; later
     starts read them. A member that joins has no founders. `bits` draws the incarnation of the
     directory and the number of this start (`core.cluster.incarnations`); without it neither is
-    written. Without an `engine`, or with the local one, the member is alone: its whole journal is
+    written. `successor`: the incarnation of a new directory, if the log has named it already.
+    Without an `engine`, or with the local one, the member is alone: its whole journal is
     committed. Garbage collection is off meanwhile: the loaded data has no cycles, and a full
     collection takes
     0.6 s at 1M keys. At the end the data is excluded from later collections. If the disk is full,
@@ -156,6 +169,7 @@ def open_member(
             founders=founders,
             engine=engine,
             bits=bits,
+            successor=successor,
         )
 
     gc.disable()
@@ -186,6 +200,7 @@ def _open_member(
     founders: Sequence[Member],
     engine: Engine | None,
     bits: Callable[[int], int] | None,
+    successor: int,
 ) -> Opened:
     disk = plain_of(where.disk)
     with ExitStack() as undo:
@@ -205,7 +220,11 @@ def _open_member(
                 "another program closed the store last; added the page checksums that it left out",
                 pages=store.sealed_pages,
             )
-        incarnation = None if bits is None else identify(journal, store, bits)
+        incarnation = acquaintances = None
+        if bits is not None:
+            acquaintances = KnownMembers(disk, where.data)
+            undo.callback(acquaintances.close)
+            incarnation = identify(journal, store, bits, acquaintances, successor)
         _join(journal, store)
         is_alone = began_alone(store, founders)
         _found(journal, store, _founders(store, founders))
@@ -215,10 +234,15 @@ def _open_member(
             config = configured_for(config, incarnation)
         driver = _driver(where, config, metrics, journal, found, store, engine)
         greeter = None
-        if incarnation is not None:
-            acquaintances = KnownMembers(disk, where.data)
-            undo.callback(acquaintances.close)
-            greeter = Greeter(store.meta.member_id, incarnation, driver, acquaintances)
+        if incarnation is not None and acquaintances is not None:
+            greeter = Greeter(
+                store.meta.member_id,
+                incarnation,
+                driver,
+                acquaintances,
+                stored_lineage=lambda: noted_id(driver.store.meta, LINEAGE_NOTE),
+                consent=Consent(disk, where.home or where.data),
+            )
         reserve = _reserve(where)
         driver.on_disk_full = lambda: _tell_full(reserve, log)
         driver.on_standing_aside = lambda: _tell_standing_aside(where, log)
@@ -292,7 +316,8 @@ def _driver(
 
 
 def _reserve(where: Directory) -> Reserve:
-    return Reserve(plain_of(where.disk), f"{where.data}/reserve", size_bytes=where.reserve_bytes)
+    path = f"{where.home or where.data}/reserve"
+    return Reserve(plain_of(where.disk), path, size_bytes=where.reserve_bytes)
 
 
 def _tell_full(reserve: Reserve, log: Logger) -> None:

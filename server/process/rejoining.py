@@ -1,22 +1,32 @@
-"""Moves outdated data of a member aside, and lets it rejoin its cluster with an empty directory.
+"""Lets a member rejoin its cluster with new files, and moves its outdated ones aside afterwards.
 
-    DIR/join                  first, durably: the identity of the member, and where its old files go
-    DIR/before-join-<time>/   the old files, moved there one by one; files that may hold a write
-                              are never deleted
-    DIR/join                  again, without the move: an empty directory that joins
+    DIR/rejoin                first, durably: the member's identity, and the `Phase`
+    DIR/rejoining/            the new files, until they hold the cluster's data; the new journal is
+                              in a folder of that name in the journal's directory
+    DIR/before-join-<time>/   then the old files, moved there one by one, and never deleted;
+                              with the file `LOST` if they may hold writes that the cluster lacks
 
-Rule: if the move is interrupted, the next start finishes it. All files are accessed through the
-disk port, so that the simulator can crash in the middle. Files that people wrote stay where they
-are.
+INV-DATA-KEPT: until the new files are whole, the old ones stay where `trine recover` finds them.
+
+A founder without data needs none of this (`leave`):
+
+    DIR/join                  first, durably: its identity, and that its files go
+    DIR/join                  again, without that: an empty directory that joins
+
+Rule: the next start finishes a move that was interrupted. All files are accessed through the disk
+port, so that the simulator can crash in the middle. Files that people wrote stay where they are.
 """
 
 import json
+from collections.abc import Iterator
+from enum import StrEnum
 from typing import Any, Final, cast
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from net.disk import Disk
 from net.journal.scan import SUFFIX
+from net.peers.consent import Consent
 from net.peers.known_members import NAME as ACQUAINTANCES
 from net.store.encrypted_disk import plain_of
 from server.cluster.join_file import joined_of, text_of
@@ -26,28 +36,120 @@ from server.process.recover import Directory
 from server.process.refusals import RefusedToStartError
 
 ASIDE: Final = "before-join-"
+REJOIN: Final = "rejoin"
+LOST: Final = "LOST-WRITES"
+_LOST_TEXT: Final = """\
+This folder may hold acknowledged writes that the cluster does not have: the member served clients
+with these files, and then joined a cluster with another history. To read them, run trine recover
+on a copy of this folder. trine doctor reports this file until you delete it.
+"""
 _MOVES_TO: Final = "movesTo"
 _OF_A_MEMBER: Final = ("state-", "snapshot-", ACQUAINTANCES)
 """Prefixes of the files that are moved aside."""
+_FORMAT: Final = "format"
+
+
+class Phase(StrEnum):
+    """How far a rejoining member is. Each phase can be repeated, and leads to the next."""
+
+    CLEARS = "clears"
+    """It deletes the new files of an earlier attempt."""
+    RECEIVES = "receives"
+    """It runs on the new files, and serves no client. `whole` ends this."""
+    MOVES_OLD = "moves-old"
+    MOVES_NEW = "moves-new"
 
 
 @frozen
 class Return:
-    """How a member rejoins: its IDs, the members of its cluster, and whether to keep its files."""
+    """How a member joins anew: its IDs, its cluster's members, and whether to keep its files."""
 
     joined: Joined
     has_data: bool
 
 
+@frozen
+class Rejoin:
+    """The content of the file `rejoin`."""
+
+    joined: Joined
+    successor: int = 0
+    """The incarnation of the new files, which the log names; 0: they draw one, and wait for it."""
+    may_lose_writes: bool = False
+    phase: Phase = Phase.CLEARS
+    aside: str = ""
+    """The folder for the old files, from MOVES_OLD on."""
+
+
+def rejoin(where: Directory, wanted: Rejoin) -> None:
+    """Have the next start run on new files, beside the old ones. The member must have stopped."""
+    before = _read_rejoin(where)
+    has_lost = wanted.may_lose_writes or (before is not None and before.may_lose_writes)
+    _record(where, evolve(wanted, may_lose_writes=has_lost, phase=Phase.CLEARS))
+
+
+def whole(where: Directory, stamp: str) -> None:
+    """Have the next start put the new files in place: they hold the cluster's data.
+
+    `stamp` is the time, as part of the name of the folder for the old files.
+    """
+    under_way = _read_rejoin(where)
+    assert under_way is not None, "INV-DATA-KEPT"
+    aside = f"{ASIDE}{stamp}"
+    while where.disk.exists(f"{where.data}/{aside}"):
+        aside += "+"
+    _record(where, evolve(under_way, phase=Phase.MOVES_OLD, aside=aside))
+
+
+def resume(where: Directory) -> Rejoin | None:
+    """Move files as far as the file `rejoin` says; return what it said last, None without one.
+
+    With the phase RECEIVES the member must run in `where.for_rejoining()`. With any other it is
+    over, and the old files are in `aside`. The caller holds the directory's lock.
+    """
+    found, new = _read_rejoin(where), where.for_rejoining()
+    if found is None:
+        return None
+    if found.phase is Phase.CLEARS:
+        _remove(new)
+        found = _record(where, evolve(found, phase=Phase.RECEIVES))
+    if found.phase is Phase.MOVES_OLD:
+        _move_aside(where, found.aside)
+        if found.may_lose_writes:
+            _write(where.disk, f"{where.data}/{found.aside}", LOST, _LOST_TEXT)
+        found = _record(where, evolve(found, phase=Phase.MOVES_NEW))
+    if found.phase is Phase.MOVES_NEW:
+        _move(where.disk, new.journal, where.journal, _segments(where.disk, new.journal))
+        names = [each for each in _names(where.disk, new.data) if each == _FORMAT]
+        _move(where.disk, new.data, where.data, [*_members_files(where.disk, new.data), *names])
+        _remove(new)
+        Consent(where.disk, where.data).withdraw()
+        where.disk.unlink(f"{where.data}/{REJOIN}")
+        where.disk.sync_directory(where.data)
+    return found
+
+
+def is_rejoining(where: Directory) -> bool:
+    """Whether `resume` has something to do."""
+    return where.disk.exists(f"{where.data}/{REJOIN}")
+
+
+def folders_with_lost_writes(disk: Disk, data: str) -> Iterator[str]:
+    """Yield the names of the folders in a data directory that hold the file `LOST`."""
+    for name in _names(disk, data):
+        if name.startswith(ASIDE) and disk.exists(f"{data}/{name}/{LOST}"):
+            yield name
+
+
 def leave(where: Directory, back: Return, stamp: str) -> str:
-    """Move the old files aside and prepare the directory to join; return their new place, or "".
+    """Empty the directory and prepare it to join; return where its old files are, or "".
 
     The member must have stopped. `stamp` is the time, as part of the new name.
     """
     lock = where.disk.lock(f"{where.data}/LOCK")
     try:
         aside = f"{ASIDE}{stamp}" if back.has_data else ""
-        _write(where.disk, where.data, text_of(back.joined, **{_MOVES_TO: aside}))
+        _write(where.disk, where.data, JOIN, text_of(back.joined, **{_MOVES_TO: aside}))
         _finish(where, back.joined, aside)
     finally:
         lock.release()
@@ -55,17 +157,12 @@ def leave(where: Directory, back: Return, stamp: str) -> str:
 
 
 def come_back(where: Directory) -> Joined | None:
-    """Finish an interrupted move; return the cluster to join, if the directory is to join one."""
-    disk, path = where.disk, f"{where.data}/{JOIN}"
-    if not disk.exists(path):
+    """Finish an interrupted `leave`; return the cluster that the directory is to join, if any."""
+    path = f"{where.data}/{JOIN}"
+    if not where.disk.exists(path):
         return None
-    file = disk.open(path, writable=False)
     try:
-        text = file.read(0, file.size_bytes()).decode("utf-8", "replace")
-    finally:
-        file.close()
-    try:
-        fields = cast("dict[str, Any]", json.loads(text))  # JSON, as it comes
+        fields = _fields(where.disk, path)
         joined = joined_of(fields)
         aside = fields.get(_MOVES_TO)
     except (AttributeError, KeyError, TypeError, ValueError) as fault:
@@ -81,31 +178,102 @@ def come_back(where: Directory) -> Joined | None:
 def _finish(where: Directory, joined: Joined, aside: str) -> None:
     """Move or delete the remaining old files."""
     disk = where.disk
-    for source, below in ((where.data, ""), (where.journal, "/journal")):
-        names = [name for name in disk.list_directory(source) if _belongs(name, bool(below))]
-        base = source if below and not where.journal.startswith(f"{where.data}/") else where.data
-        target = f"{base}/{aside}{below}"
-        if names and aside:
-            disk.make_directory(target)
+    if aside:
+        _move_aside(where, aside)
+    else:
+        _delete(disk, where.data, _members_files(disk, where.data))
+        _delete(disk, where.journal, _segments(disk, where.journal))
+    _write(disk, where.data, JOIN, text_of(joined))
+
+
+def _read_rejoin(where: Directory) -> Rejoin | None:
+    path = f"{where.data}/{REJOIN}"
+    if not where.disk.exists(path):
+        return None
+    try:
+        fields = _fields(where.disk, path)
+        return Rejoin(
+            joined_of(fields),
+            int(fields["successor"], 16),
+            fields["writes"] == "lost",
+            Phase(fields["phase"]),
+            str(fields[_MOVES_TO]),
+        )
+    except (AttributeError, KeyError, TypeError, ValueError) as fault:
+        raise RefusedToStartError(
+            f"{path} is damaged, so it is unknown which files are this member's: if a quorum of "
+            "the other members runs, move the data directory away, and start with an empty one"
+        ) from fault
+
+
+def _record(where: Directory, now: Rejoin) -> Rejoin:
+    more = {
+        "successor": f"{now.successor:x}",
+        "writes": "lost" if now.may_lose_writes else "kept",
+        "phase": now.phase,
+        _MOVES_TO: now.aside,
+    }
+    _write(where.disk, where.data, REJOIN, text_of(now.joined, **more))
+    return now
+
+
+def _move_aside(where: Directory, aside: str) -> None:
+    """Move the member's files into a folder. A journal elsewhere stays on its own file system."""
+    disk = where.disk
+    base = where.data if where.journal.startswith(f"{where.data}/") else where.journal
+    disk.make_directory(f"{where.data}/{aside}")
+    _move(disk, where.data, f"{where.data}/{aside}", _members_files(disk, where.data))
+    _move(disk, where.journal, f"{base}/{aside}/journal", _segments(disk, where.journal))
+
+
+def _move(disk: Disk, source: str, target: str, names: list[str]) -> None:
+    if names:
+        disk.make_directory(target)
         for name in names:
-            if aside:
-                disk.rename(f"{source}/{name}", f"{target}/{name}")
-            else:
-                disk.unlink(f"{source}/{name}")
-        if names:
-            disk.sync_directory(source)
-        if names and aside:
-            disk.sync_directory(target)
-    _write(disk, where.data, text_of(joined))
+            disk.rename(f"{source}/{name}", f"{target}/{name}")
+        disk.sync_directory(target)
+        disk.sync_directory(source)
 
 
-def _belongs(name: str, is_journal: bool) -> bool:
-    return name.endswith(SUFFIX) if is_journal else name.startswith(_OF_A_MEMBER)
+def _delete(disk: Disk, directory: str, names: list[str]) -> None:
+    for name in names:
+        disk.unlink(f"{directory}/{name}")
+    if names:
+        disk.sync_directory(directory)
 
 
-def _write(disk: Disk, directory: str, text: str) -> None:
-    """Replace the file `join` atomically and durably."""
-    path = f"{directory}/{JOIN}"
+def _remove(new: Directory) -> None:
+    """Delete the folders of the new files, with what is left in them."""
+    for folder in (new.journal, new.data):
+        if new.disk.exists(folder):
+            _delete(new.disk, folder, new.disk.list_directory(folder))
+            new.disk.remove_directory(folder)
+
+
+def _names(disk: Disk, directory: str) -> list[str]:
+    return disk.list_directory(directory) if disk.exists(directory) else []
+
+
+def _members_files(disk: Disk, directory: str) -> list[str]:
+    return [name for name in _names(disk, directory) if name.startswith(_OF_A_MEMBER)]
+
+
+def _segments(disk: Disk, directory: str) -> list[str]:
+    return [name for name in _names(disk, directory) if name.endswith(SUFFIX)]
+
+
+def _fields(disk: Disk, path: str) -> dict[str, Any]:
+    file = plain_of(disk).open(path, writable=False)
+    try:
+        text = file.read(0, file.size_bytes()).decode("utf-8", "replace")
+    finally:
+        file.close()
+    return cast("dict[str, Any]", json.loads(text))  # JSON, as it comes
+
+
+def _write(disk: Disk, directory: str, name: str, text: str) -> None:
+    """Replace a small file atomically and durably."""
+    path = f"{directory}/{name}"
     new = f"{path}.new"
     if disk.exists(new):
         disk.unlink(new)

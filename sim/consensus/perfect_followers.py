@@ -1,6 +1,7 @@
 """The leader's record of a follower: what it has, what it was sent, and when to send again."""
 
 from collections import deque
+from collections.abc import Sequence
 
 from attrs import define, field
 
@@ -151,6 +152,16 @@ class FixedMembership:
     def refused_frames(self) -> int:
         """Always 0: malformed messages are not expected here."""
         return 0
+
+    @property
+    def rival(self) -> int:
+        """Always 0: a term has one leader."""
+        return 0
+
+    @property
+    def landmarks(self) -> Sequence[tuple[int, int]]:
+        """None: there is only one log."""
+        return ()
 
     @property
     def is_contradicted(self) -> bool:

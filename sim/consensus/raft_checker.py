@@ -292,6 +292,16 @@ class Watched:
         return self.engine.refused_frames
 
     @property
+    def rival(self) -> int:
+        """A second leader of a term; 0 for none."""
+        return self.engine.rival
+
+    @property
+    def landmarks(self) -> Sequence[tuple[int, int]]:
+        """The landmarks of the committed log."""
+        return self.engine.landmarks
+
+    @property
     def is_contradicted(self) -> bool:
         """Whether a quorum has committed something else than this member."""
         return self.engine.is_contradicted

@@ -220,6 +220,11 @@ class SimDisk:
         self._names.change((path, None))
         self.finish()
 
+    def remove_directory(self, path: str) -> None:
+        if self.list_directory(path):
+            raise OSError(errno.ENOTEMPTY, "Directory not empty", path)
+        self._names.directories.discard(path)
+
     def list_directory(self, path: str) -> list[str]:
         self.begin("list", path)
         self._check_directory(path)

@@ -91,6 +91,14 @@ class _Recorded:
         return self._engine.refused_frames
 
     @property
+    def rival(self) -> int:
+        return self._engine.rival
+
+    @property
+    def landmarks(self) -> Sequence[tuple[int, int]]:
+        return self._engine.landmarks
+
+    @property
     def is_contradicted(self) -> bool:
         return self._engine.is_contradicted
 

@@ -142,6 +142,10 @@ class Directories(Protocol):
         """Replace a member's data directory by a copy."""
         ...
 
+    def give_up(self, member: int) -> None:
+        """Allow the cluster to replace a member's data directory, as `trine rejoin` does."""
+        ...
+
     def limit(self, member: int, quota_bytes: int) -> None:
         """Set a member's quota for its next start. 0 restores the common one."""
         ...

@@ -105,6 +105,9 @@ class Operator:
                 return self._crash_at_change()
             case "cloned":
                 return self._clone()
+            case "given_up":
+                self._cluster.give_up(self._given.member())
+                return True
             case "recovered":
                 return self._recover()
             case other:

@@ -284,6 +284,8 @@ OPERATOR_FAULTS: Final = (
     FaultKind("restored", OPERATOR, "world", (_MEMBER, _SIDE, _AGE, _DOWN),
          "a snapshot of the member is saved; `age_ms` later all are killed; `side` starts restored "
          "from it with unchanged flags, the others on their own data", drawn=False),
+    FaultKind("given_up", OPERATOR, "world", (_MEMBER,),
+         "an operator runs `trine rejoin` on the member's data directory", drawn=False),
     FaultKind("recovered", OPERATOR, "world", (_MEMBER, _DOWN),
          "the member is killed, and founds a new cluster from its data by `trine recover`",
          drawn=False),
@@ -291,7 +293,7 @@ OPERATOR_FAULTS: Final = (
 """What operators do to disks, data directories and units.
 
 No drawn fault destroys more data than the cluster survives (`sim.fault_injection.budget`). The last
-three create another cluster or machine, so only scenarios and schedules contain them.
+four are about another cluster or machine, so only scenarios and schedules contain them.
 """
 
 OPERATOR_FILES: Final = (

@@ -107,7 +107,7 @@ def meetings_are_forgotten() -> Generator[None]:
     begin = Papers.begin
 
     def forgetful(self: Papers, bits: Callable[[int], int]) -> None:
-        self.known.clear()
+        self.record = self.record._replace(met={})
         begin(self, bits)
 
     with swapped(Papers, "begin", forgetful):

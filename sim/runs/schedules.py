@@ -312,7 +312,7 @@ _SCHEDULES: Final = (
         "contradicted_member_returns",
         "C was down since the cluster was founded; W on A and B; B's disk is lost, A goes down, B "
         "and C elect a leader; A returns with W, which no other member can know of",
-        "A answers no client before it has the others' log",
+        "A keeps W and answers no client, until an operator gives its directory up",
         (
             _crash(0, 2, 4_600),
             _put(3_000, "W"),
@@ -321,6 +321,7 @@ _SCHEDULES: Final = (
             _put(9_000, "X", member=2),
             *(_ask(12_600 + 150 * n, Range("k"), client=n % 2) for n in range(60)),
             *(_put(12_700 + 300 * n, f"Y{n}", member=2, client=2 + n % 2) for n in range(30)),
+            _fault(22_000, "given_up", member=0),
         ),
         {"duration_ms": 34_000},
         must=_acknowledged("X"),

@@ -71,6 +71,10 @@ class Directories1:
         if not machine.is_up:
             machine.disk.put_back(cast(Copied, copy))
 
+    def give_up(self, member: int) -> None:
+        """Allow the cluster to replace a member's data directory, as `trine rejoin` does."""
+        self.members[member].disk.papers.consent.give()
+
     def limit(self, member: int, quota_bytes: int) -> None:
         """Set a member's quota for its next start. 0 restores the common one."""
         quota_bytes = quota_bytes or self.options.quota_bytes

@@ -13,6 +13,7 @@ from attrs import evolve
 
 from core.auth.permissions import Identity
 from core.auth.users import ROOT
+from core.cluster.conduct import Step
 from core.events.effects import Effect, Reply
 from core.events.inputs import (
     ChangeReceived,
@@ -28,6 +29,7 @@ from core.events.inputs import (
 from core.events.watch_types import WatchCreate, WatchStream
 from core.model.answers import RangeChunk
 from core.model.codec import ProposalId
+from core.model.errors import NO_LEADER
 from core.model.operations import LeaseKeepAlive
 from core.model.tuples import new
 from core.node import Node
@@ -205,6 +207,8 @@ class Member:
         self._services = Services(
             self.driver.metrics, NoAdministration(), txn_ops_max=128, watch_jitter_ms_max=0
         )
+        if options.is_raft:
+            self.greeter.when_changed = self._follow_greeter
         self._credentials = Credentials(node, SILENT, has_certificates=True)
         self._observe(node)
         if isinstance(engine, LocalEngine):
@@ -255,13 +259,20 @@ class Member:
         self._inbox.clear()
         self.disk.crash(survival, self.chance)
 
+    def _follow_greeter(self) -> None:
+        self._services.refuse_clients(NO_LEADER if self.greeter.refuses_clients else None)
+
     def _begin_again(self, life: int, told_by: Sequence[Contact]) -> None:
         """Delete the data directory, which no longer counts, and join the cluster again."""
+        departure = self.greeter.departure
+        is_replaced = departure is not None and departure.step is Step.REJOINS
+        successor = self.greeter.claim().successor if is_replaced else 0
 
         def join() -> None:
             if self.life == life and self.is_up:
                 self.crash("all", "begins again")
                 self.disk.wipe()
+                self.disk.papers.number = successor
                 self._told_by = told_by
                 self.start()
 

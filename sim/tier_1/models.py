@@ -123,6 +123,11 @@ class JournalModel:
     wants_preparation = False
 
     @property
+    def first_index(self) -> int:
+        """Index of the oldest pack that is kept."""
+        return self.durable.base_index + 1
+
+    @property
     def last_index(self) -> int:
         """Index of the newest pack, durable or not."""
         return self._last_index

@@ -5,15 +5,24 @@ them.
 """
 
 from collections.abc import Callable
+from random import Random
 
 from attrs import define, field
 
-from core.cluster.incarnations import LIVES_MAX, Met
+from core.cluster.incarnations import Met, kept_lives
 from net.event_loop.driver import Driver
 from net.event_loop.founding import FIRST_TERM
+from net.peers.consent import Consent
 from net.peers.greeter import Greeter, Incarnation
-from net.peers.known_members import KnownMembers
+from net.peers.known_members import KnownMembers, Record
+from sim.environment.disk import SimDisk
 from sim.tier_1.models import LogImage
+
+
+def _no_consent() -> Consent:
+    disk = SimDisk(Random(0))
+    disk.make_directory("/member")
+    return Consent(disk, "/member")
 
 
 @define(eq=False)
@@ -23,23 +32,25 @@ class Papers(KnownMembers):
     number: int = 0
     lives: tuple[int, ...] = ()
     known: dict[int, Met] = field(factory=dict[int, Met])
+    record: Record = field(factory=Record, kw_only=True)
+    consent: Consent = field(factory=_no_consent, init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self.record = self.record._replace(met=self.known)
 
     def begin(self, bits: Callable[[int], int]) -> None:
         """Record another start."""
         self.number = self.number or bits(63) + 1
-        self.lives = (*self.lives, bits(63) + 1)[-LIVES_MAX:]
+        remembered = {life for lives in self.record.shown.values() for life in lives}
+        self.lives = tuple(kept_lives((*self.lives, bits(63) + 1), remembered))
 
     def copied(self) -> "Papers":
         """Return the records that a copy of the directory contains."""
-        return Papers(self.number, self.lives, dict(self.known))
+        return Papers(self.number, self.lives, dict(self.known), record=self.record)
 
-    def met(self, member: int) -> Met | None:
-        """Return what is recorded about another member; None if they have not met."""
-        return self.known.get(member)
-
-    def meet(self, member: int, met: Met) -> bool:
-        """Record a meeting. It is durable at once."""
-        self.known[member] = met
+    def _write(self, record: Record) -> bool:
+        """It is durable at once."""
+        self.known = dict(record.met)
         return True
 
 
@@ -48,4 +59,4 @@ def greeter_of(member_id: int, papers: Papers, log: LogImage, driver: Driver) ->
     is_young = bool(log.entries) and log.entries[-1].term == FIRST_TERM
     founded = log.last_index if is_young else 0
     mine = Incarnation(papers.number, papers.lives, founding_index=founded)
-    return Greeter(member_id, mine, driver, papers)
+    return Greeter(member_id, mine, driver, papers, consent=papers.consent)

@@ -17,6 +17,7 @@ from net.backup.snapshot import restore
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.pb import rpc_pb2 as pb
+from net.peers.consent import Consent
 from net.peers.greeter import Greeter
 from net.raft.replicator import Entry
 from net.store.batch import Batch, Identity, Meta
@@ -116,6 +117,11 @@ class Directories2:
     def put_back(self, member: int, copy: object) -> None:
         """Replace a member's data directory by a copy."""
         self.machines[member].change_files(cast(dict[str, bytes], copy))
+
+    def give_up(self, member: int) -> None:
+        """Allow the cluster to replace a member's data directory, as `trine rejoin` does."""
+        if self.machines[member].is_up:
+            Consent(self.machines[member].disk, DATA).give()
 
     def limit(self, member: int, quota_bytes: int) -> None:
         """Set a member's quota for its next start. 0 restores the common one."""

@@ -29,7 +29,7 @@ from net.transport.listen import PeerInfo
 from server.configuration.config import Config
 from server.process.member import EXIT_OK, run_member
 from server.process.platform import Running
-from server.process.recover import Engine
+from server.process.recover import REJOINING, Engine
 from sim.consensus.perfect_messages import kind_of
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.network import Network
@@ -211,13 +211,19 @@ class Machine:
         if index < journal.first_index:
             return True
         segment, offset, seed = journal.locate(index)
-        path = segment_path(f"{DATA}/journal", segment)
+        path = segment_path(self._journal_directory, segment)
         image = self.disk.platter(path, offset, frame_bytes(len(entry.payload) + OVERHEAD_BYTES))
         found = decode_frame(image, 0, seed)
         frame = Frame(PACK, Term(entry.term), index, entry.payload)
         if found is not None and (key := journal.keys.get(segment)) is not None:
             return key.decrypted(index, frame.term, found[0].payload) == entry.payload
         return found is not None and found[0] == frame
+
+    @property
+    def _journal_directory(self) -> str:
+        """Where the journal of the current or last life is, or was moved to."""
+        new = f"{DATA}/journal/{REJOINING}"
+        return new if any(path.startswith(new) for path in self.disk.paths()) else f"{DATA}/journal"
 
     def stop(self, grace_ms: int) -> None:
         """Ask the member to shut down, as SIGTERM does."""

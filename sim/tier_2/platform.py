@@ -272,7 +272,7 @@ class SimPlatform:
             reserve_bytes=traits.reserve_bytes,
             pace=traits.pace,
         ).with_keys(self.keyring)
-        return self._directory
+        return self._directory if config.successor is None else self._directory.for_rejoining()
 
     def open(self, config: Config, node: NodeConfig, metrics: Metrics, log: Logger) -> Opened:
         self.life.enter()
@@ -299,6 +299,7 @@ class SimPlatform:
             founders=self.founders if is_founder else (),
             engine=self.engine,
             bits=self.bits if self.founders else None,
+            successor=config.successor or 0,
         )
 
     def peers(

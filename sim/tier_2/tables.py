@@ -26,8 +26,9 @@ def tables_of(disk: SimDisk, store: Store) -> tuple[Facts, list[Row]]:
     copy = SimDisk(Random(0)).holding(files)
     vfs = SimVfs("tables", copy, Random(0))
     where = Directory(copy, DATA, "", vfs.vfs_name).with_keys(keyring_of(store.disk))
+    folder = store.path.rpartition("/")[0]
     try:
-        read = Store.open(where.disk, DATA, generation=store.generation, vfs=where.vfs)
+        read = Store.open(where.disk, folder, generation=store.generation, vfs=where.vfs)
         with closing(read):
             return facts_of(read), [row for chunk in read.rows() for row in chunk]
     finally:

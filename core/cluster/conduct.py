@@ -1,0 +1,134 @@
+"""What a member does when greetings cast doubt on its own data directory.
+
+    greeting -> `doubt_after`: a doubt for each other member -> `conduct_of`: how much it still does
+             -> `step_after`: whether it goes on in this directory
+
+A doubt holds the member back, and destroys nothing. It lasts until a later greeting with the same
+member removes it, or this member restarts. INV-DATA-KEPT: a directory with data is left only for
+the successor that a committed entry names.
+"""
+
+from collections.abc import Set
+from enum import Enum, IntEnum, auto
+
+from core.cluster.incarnations import Claim, Outlook, Standing, Verdict, gives_way
+
+_OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
+
+
+class Doubt(IntEnum):
+    """What a greeting says against this member's directory; a higher number is graver."""
+
+    NONE = 0
+    BESIDE = 1
+    """Another cluster has this member, and an operator may have meant that: a restore, or a new
+    cluster of one at an old address."""
+    FORKED = 2
+    """Two histories of the cluster exist, and both may have writes."""
+    OUTDATED = 3
+    """It is an old copy, or was replaced: it may have forgotten votes and entries."""
+    UNFIT = 4
+    """It has less than another history, or its data differs from that of a majority."""
+
+
+class Conduct(Enum):
+    """How much of its work a member does."""
+
+    SERVES = auto()
+    ASKS = auto()
+    """It could begin a history of its own, so it first asks the others: it elects no leader."""
+    STANDS_APART = auto()
+    """It serves no client and does not lead alone. It may find a quorum with members that agree."""
+    ABSTAINS = auto()
+    """It serves no client and accepts no connection, and asks the leader to replace it."""
+
+    @property
+    def refuses_clients(self) -> bool:
+        """Whether clients must use other members."""
+        return self in (Conduct.STANDS_APART, Conduct.ABSTAINS)
+
+
+class Step(Enum):
+    """Where a member goes on after a greeting."""
+
+    STAYS = auto()
+    JOINS = auto()
+    """It is a blank founder of a cluster that exists: it restarts as a member that joins."""
+    REJOINS = auto()
+    """A committed entry names its successor: it restarts as that, beside its old files."""
+
+
+def doubt_after(
+    before: Doubt, outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict
+) -> Doubt:
+    """Return the doubt that one other member causes, after a greeting with it.
+
+    `mine`: the verdict on `claim`. `theirs`: the other's verdict on this member's directory; AGAIN
+    if it gave none that can be trusted.
+    """
+    if claim.is_given_up:
+        return Doubt.NONE
+    found = _doubt(outlook, claim, mine, theirs)
+    if found is not Doubt.NONE:
+        return max(before, found)
+    # A member that lost its own disk since, or has not looked, does not clear an old copy.
+    is_cleared = theirs is Verdict.COUNTS and claim.standing >= Standing.UNNAMED
+    return before if before is Doubt.OUTDATED and not is_cleared else Doubt.NONE
+
+
+def _doubt(outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
+    own = outlook.own
+    if mine is Verdict.YIELDS or (theirs is Verdict.OUTDATED and mine not in _OTHER):
+        return Doubt.OUTDATED
+    if mine not in _OTHER and theirs not in _OTHER:
+        return Doubt.NONE
+    if outlook.begins_alone:
+        return Doubt.UNFIT if claim.has_leader or not own.has_writes else Doubt.BESIDE
+    if claim.began_alone or claim.is_blank:
+        return Doubt.NONE
+    if Verdict.OTHER_LINEAGE in (mine, theirs):
+        return Doubt.BESIDE
+    return Doubt.UNFIT if claim.has_writes and not own.has_writes else Doubt.FORKED
+
+
+def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:
+    """Return what a member does under these doubts. One member's word stops no working quorum."""
+    if Doubt.UNFIT in doubts or (Doubt.OUTDATED in doubts and not own.is_current):
+        return Conduct.ABSTAINS
+    if not own.has_leader and (
+        Doubt.FORKED in doubts or (Doubt.BESIDE in doubts and not own.is_sole_voter)
+    ):
+        return Conduct.STANDS_APART
+    return Conduct.ASKS if asks else Conduct.SERVES
+
+
+def must_ask(own: Claim, others: Set[int], answered: Set[int], unreached: Set[int]) -> bool:
+    """Whether a member that has just started still waits for the members that it knows.
+
+    A blank founder waits until it has tried each, as on etcd. The only voter waits for each answer:
+    if the members that it knows are gone, others that it does not know need time to dial it. The
+    caller ends the wait after a few seconds.
+    """
+    if own.is_sole_voter:
+        return bool(others - answered)
+    return own.is_blank and bool(others - answered - unreached)
+
+
+def is_answer(claim: Claim | None, theirs: Verdict) -> bool:
+    """Whether a greeting ends the wait for that member: it knows the cluster, and has judged."""
+    return claim is None or (claim.standing != Standing.EMPTY and theirs is not Verdict.YIELDS)
+
+
+def restrained(verdict: Verdict, conduct: Conduct, claim: Claim | None) -> Verdict:
+    """Return the verdict of a judge in this conduct: it may accept less than `judge` allows."""
+    founds = claim is not None and claim.standing == Standing.FOUNDING
+    is_closed = conduct is Conduct.ABSTAINS or (conduct is Conduct.ASKS and founds)
+    return Verdict.AGAIN if verdict is Verdict.COUNTS and is_closed else verdict
+
+
+def step_after(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
+    """Return where a member goes on after a greeting that left it with `doubt`."""
+    is_other = mine in _OTHER or theirs in _OTHER
+    if own.successor and claim.names_you[0] == own.successor and (not is_other or gives_way(own)):
+        return Step.REJOINS
+    return Step.JOINS if own.is_blank and doubt >= Doubt.OUTDATED else Step.STAYS

@@ -1,0 +1,105 @@
+"""Why two members do not accept each other, and what an operator can do: for log and doctor."""
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from core.cluster.incarnations import Claim, Outlook, Standing, Verdict, gives_way
+
+_OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
+
+
+class Matter(StrEnum):
+    """What a greeting has shown."""
+
+    OUTDATED = "outdated"
+    OTHER_IS_OUTDATED = "other-is-outdated"
+    NO_LEADER = "no-leader"
+    CONSENT = "consent"
+    OTHER_NEEDS_CONSENT = "other-needs-consent"
+    BEGAN_ALONE = "began-alone"
+    TWO_HISTORIES = "two-histories"
+
+
+ADVICE: Final[Mapping[Matter, str]] = {
+    Matter.OUTDATED: (
+        "the cluster does not accept this data directory: it is an old copy, was replaced, or "
+        "started as a separate cluster. This member keeps its files, and gets the cluster's data "
+        "once a leader has agreed"
+    ),
+    Matter.OTHER_IS_OUTDATED: (
+        "a member runs on an outdated data directory; the leader replaces it by itself"
+    ),
+    Matter.NO_LEADER: (
+        "a member lost its data directory and cannot rejoin without a leader: start the other "
+        "members; if they are lost for good, stop this one and run: trine recover"
+    ),
+    Matter.CONSENT: (
+        "the leader does not replace the data directory of this member by itself "
+        "(--replace-data-directories=false); to allow it, run on this machine: trine rejoin DIR"
+    ),
+    Matter.OTHER_NEEDS_CONSENT: (
+        "a member lost its data directory, and --replace-data-directories is false; to replace it, "
+        "run on that machine: trine rejoin DIR"
+    ),
+    Matter.BEGAN_ALONE: (
+        "this member started a new cluster with an empty data directory, but another one lists it "
+        "in an older cluster that has no quorum: if your data is there, stop this member and run "
+        "trine recover on the data directory of the other one"
+    ),
+    Matter.TWO_HISTORIES: (
+        "two members have different histories of this cluster, and each may hold acknowledged "
+        "writes that the other lacks; both keep their files. Compare them with trine doctor, then "
+        "run on each member of the history to give up: trine rejoin DIR. If the history to keep "
+        "has no quorum, run trine recover there"
+    ),
+}
+
+
+class Dispute(NamedTuple):
+    """What the last greeting with a member has shown, and what that member claimed."""
+
+    matter: Matter
+    claim: Claim
+
+
+def matter_of(
+    outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict, *, they_replace: bool
+) -> Matter | None:
+    """Return what an operator should know of a greeting; None if it takes its course.
+
+    `they_replace`: whether the other member, as leader, replaces directories without consent.
+    """
+    own = outlook.own
+    if mine in _OTHER or theirs in _OTHER:
+        if claim.is_blank:
+            return None
+        if gives_way(own) and claim.has_leader:
+            return _own_matter(own, they_replace=they_replace)
+        if gives_way(claim) and own.leader:
+            return _other_matter(outlook, claim)
+        if outlook.begins_alone:
+            return Matter.BEGAN_ALONE
+        return Matter.NO_LEADER if claim.began_alone else Matter.TWO_HISTORIES
+    if mine is Verdict.YIELDS or theirs is Verdict.OUTDATED or own.abstains:
+        return None if own.is_blank else _own_matter(own, they_replace=they_replace)
+    if own.standing == Standing.EMPTY:
+        needs = theirs is Verdict.WAITS and claim.leader and not (they_replace or own.is_given_up)
+        return Matter.CONSENT if needs else None
+    if mine is Verdict.OUTDATED or claim.abstains:
+        return _other_matter(outlook, claim)
+    if mine is Verdict.WAITS and claim.standing == Standing.EMPTY and not outlook.begins_alone:
+        matter = _other_matter(outlook, claim)
+        return None if matter is Matter.OTHER_IS_OUTDATED else matter
+    return None
+
+
+def _own_matter(own: Claim, *, they_replace: bool) -> Matter:
+    return Matter.OUTDATED if they_replace or own.is_given_up else Matter.CONSENT
+
+
+def _other_matter(outlook: Outlook, claim: Claim) -> Matter:
+    if not outlook.own.leader:
+        return Matter.NO_LEADER
+    may = outlook.replaces or claim.is_given_up or not outlook.leads
+    return Matter.OTHER_IS_OUTDATED if may else Matter.OTHER_NEEDS_CONSENT

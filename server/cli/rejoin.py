@@ -1,0 +1,51 @@
+"""`trine rejoin`: allows the cluster to replace one data directory that it does not accept.
+
+Rule: it moves and deletes nothing. It only records the operator's consent (`net.peers.consent`).
+"""
+
+import sys
+
+import click
+
+from net.disk import RealDisk
+from net.peers.consent import Consent
+from server.cli.output import say, tell
+from server.configuration.data_directories import TRINE, around, owner_of
+
+
+@click.command()
+@click.argument("data_dir", type=click.Path(exists=True, file_okay=False), required=False)
+@click.option(
+    "--data-dir",
+    "--storage-dir",
+    "named",
+    type=click.Path(exists=True, file_okay=False),
+    help="The same as the argument DATA_DIR.",
+)
+@click.option("--cancel", is_flag=True, help="Take the consent back, if it was not yet used.")
+def rejoin(data_dir: str | None, named: str | None, *, cancel: bool) -> None:
+    """Give up the data in DATA_DIR, so that its member gets the data of the cluster's leader.
+
+    Use it where trine doctor or the member's log names it: for a directory with another history,
+    or with --replace-data-directories=false. The member may be running. It keeps its files until
+    it has the leader's data, and then moves them to DATA_DIR/before-join-TIME. Nothing happens to
+    a directory that the leader accepts.
+    """
+    directory = data_dir or named
+    if directory is None:
+        raise click.UsageError("name the data directory.")
+    if owner_of(directory) != TRINE:
+        found = around(directory)
+        hint = "" if found is None else f"; that of {found.owner} is {found.path}"
+        tell("rejoin", f"{directory} is not a data directory of Trine{hint}.")
+        sys.exit(1)
+    consent = Consent(RealDisk(), directory)
+    if cancel:
+        consent.withdraw()
+        say(f"The cluster may no longer replace {directory} on this consent.")
+        return
+    consent.give()
+    say(
+        f"The cluster may now replace {directory}. Once its member runs and reaches a leader, that "
+        "takes about 10 election timeouts and a snapshot; trine doctor shows the result."
+    )

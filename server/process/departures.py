@@ -1,0 +1,132 @@
+"""Restarts a member in the same process when greetings say that it must go on with other files.
+
+    a blank founder of a cluster that exists    empties its directory, and joins
+    a directory whose successor the log names   runs on new files beside the old ones
+    those new files, once they hold the data    take the place of the old ones
+
+`core.cluster.conduct` decides, and `server.process.rejoining` moves the files.
+"""
+
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager
+from functools import partial
+
+from attrs import evolve
+
+from core.cluster.conduct import Step
+from core.model.errors import NO_LEADER
+from net.etcd.port import ClientPort
+from net.observe.telemetry import Logger
+from net.peers.greeter import Greeter
+from net.peers.hello import Contact
+from server.configuration.clustering import Joined, KnownMember
+from server.configuration.config import Config
+from server.process.recover import Directory
+from server.process.rejoining import (
+    Phase,
+    Rejoin,
+    Return,
+    come_back,
+    is_rejoining,
+    leave,
+    rejoin,
+    resume,
+    whole,
+)
+
+Restart = Callable[[Directory, str], object]
+"""Prepares the directory of a stopped member for its next start. The text is the time."""
+
+
+@contextmanager
+def next_start(config: Config, where: Directory, log: Logger) -> Generator[Config]:
+    """Finish what an earlier run began in the directory; yield the configuration of the next run.
+
+    While that runs on new files, the lock of the data directory is held here.
+    """
+    if (joined := come_back(where)) is not None:
+        config = evolve(config, joined=joined)
+    if is_rejoining(where):
+        lock = where.disk.lock(f"{where.data}/LOCK")
+        try:
+            found = resume(where)
+            if found is not None and found.phase is Phase.RECEIVES:
+                log.info("getting the cluster's data; the old files stay until it is whole")
+                yield evolve(config, joined=found.joined, successor=found.successor)
+                return
+        finally:
+            lock.release()
+        if found is not None:
+            config = evolve(config, joined=found.joined)
+            _tell_moved(f"{where.data}/{found.aside}", found, log)
+    yield config
+
+
+class Departures:
+    """Follows the greeter of one run: refuses clients, and stops the member to restart it."""
+
+    def __init__(
+        self,
+        greeter: Greeter,
+        port: ClientPort,
+        stop: Callable[[], None],
+        log: Logger,
+        *,
+        is_on_new_files: bool,
+    ) -> None:
+        self.restart: Restart | None = None
+        """What to do once the member has stopped; None if it ends."""
+        self._greeter = greeter
+        self._port = port
+        self._stop = stop
+        self._log = log
+        self._is_on_new_files = is_on_new_files
+        greeter.when_forgotten = self._departs
+        greeter.when_changed = self._changed
+        self._changed()
+
+    def _changed(self) -> None:
+        greeter = self._greeter
+        refuses = greeter.refuses_clients or self._is_on_new_files
+        # Clients know this error, and try another member.
+        self._port.refuse_clients(NO_LEADER if refuses else None)
+        if self._is_on_new_files and greeter.is_settled:
+            self._restart_with(whole)
+
+    def _departs(self, contacts: Sequence[Contact]) -> None:
+        greeter, departure = self._greeter, self._greeter.departure
+        assert departure is not None, "INV-DATA-KEPT"
+        members = tuple(KnownMember(each.id, each.name, each.urls) for each in contacts)
+        joined = Joined(departure.cluster_id, greeter.member_id, members)
+        fields = {"cluster": f"{joined.cluster_id:x}", "told_by": f"{departure.by.id:x}"}
+        if departure.step is Step.JOINS:
+            self._log.info("the cluster exists already; joining it", **fields)
+            self._restart_with(partial(_leave, Return(joined, has_data=False)))
+            return
+        self._log.warn("the cluster has replaced the data directory of this member", **fields)
+        wanted = Rejoin(joined, greeter.claim().successor, departure.may_lose_writes)
+        self._restart_with(lambda where, _: rejoin(where, wanted))
+
+    def _restart_with(self, restart: Restart) -> None:
+        if self.restart is None:
+            self.restart = restart
+            self._port.refuse_clients(NO_LEADER)
+            self._stop()
+
+
+def _leave(back: Return, where: Directory, stamp: str) -> None:
+    leave(where, back, stamp)
+
+
+def _tell_moved(path: str, found: Rejoin, log: Logger) -> None:
+    if found.may_lose_writes:
+        log.error(
+            "this member has joined a cluster with another history; its old files may hold "
+            "acknowledged writes that the cluster lacks: check them, then delete the folder",
+            path=path,
+        )
+    else:
+        log.warn(
+            "moved the old data of this member aside; delete it once the cluster is healthy",
+            path=path,
+        )
