@@ -14,15 +14,7 @@ from itertools import chain, repeat
 
 from core.apply.agreement import MARK_EVERY, Agreement, Mark
 from core.apply.auth import AuthChanged, TokenIssued
-from core.apply.machine import (
-    Applied,
-    LeaseGone,
-    LeaseGranted,
-    apply,
-    grows,
-    plain,
-    refusal_of_user,
-)
+from core.apply.machine import Applied, LeaseGone, LeaseGranted, apply, grows, plain
 from core.apply.packs import COMMANDS_MIN, apply_usual
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.permissions import refusal, watch_refusal
@@ -82,6 +74,7 @@ from core.mvcc.quota import cost_of
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
 from core.requests.admission import Admission, change_refusal, is_harmless, needs_no_look
+from core.requests.early_refusals import early_refusal, lacks_space
 from core.requests.leader_requests import ForwardedRequests, is_for_leader
 from core.requests.local_queries import answer_query, is_local
 from core.requests.long_reads import LongReads
@@ -271,11 +264,13 @@ class Node:
 
     def on_command(self, given: CommandReceived) -> None:
         token, command, size_bytes = given
-        failure = self._admit(command, size_bytes)
+        failure, state = self._admit(command, size_bytes), self.state
         if failure is not None:
             self._effects.append(Reply(token, failure))
-        elif self.state.auth.enabled and refusal(self.state, command):
-            # This member may lag behind a grant: the refusal counts as of a linearizable read.
+        elif (state.alarms and lacks_space(state, command)) or (
+            state.auth.enabled and refusal(state, command)
+        ):
+            # This member may lag behind a grant or a disarm: judge as of a linearizable read.
             self._pending_reads.gather(QueryReceived(token, Recheck(command)))
         else:
             self._offer(token, command)
@@ -298,8 +293,8 @@ class Node:
         self._effects.append(Reply(token, failure or errors.REQUEST_TOO_LARGE))
 
     def _judge_again(self, token: object, command: Command) -> None:
-        """Refuse a command whose user lacked a right, or propose it if the user has that now."""
-        if refused := refusal_of_user(self.state, command):
+        """Refuse a command that lacked a right or space, or propose it if it has them now."""
+        if refused := early_refusal(self.state, command):
             self._effects.append(Reply(token, refused))
         else:
             self._offer(token, command)
@@ -439,7 +434,8 @@ class Node:
         if self._pending_reads.waiting:
             for reads in self._pending_reads.applied(index):
                 self._answer_all(reads)
-        self._effects += self._forwarded_requests.applied(index)
+        if self._forwarded_requests.early:
+            self._effects += self._forwarded_requests.applied(index)
 
     def _apply(self, proposed: Proposed, index: int, term: int) -> Sequence[Version]:
         """Apply one command and answer it; return its changes."""

@@ -331,7 +331,7 @@ class AuthenticatedQuery(NamedTuple):
 
 
 class Recheck(NamedTuple):
-    """Refuse a command if its user may not give it, as of a linearizable read; else propose it."""
+    """Refuse a command that lacks a right or space, as of a linearizable read; else propose it."""
 
     command: Command
 

@@ -55,13 +55,14 @@ _size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
 def needs_no_look(
     state: State, config: NodeConfig, received: Sequence[CommandReceived], waiting: int
 ) -> bool:
-    """Whether all these commands are far from every limit, permitted, and harmless.
+    """Whether all these commands are far from every limit and alarm, permitted, and harmless.
 
     `waiting`: the number of proposals without an outcome.
     """
     largest = max(map(_size_bytes, received))
     if (
-        waiting + len(received) > PROPOSALS_WAITING_MAX
+        state.alarms
+        or waiting + len(received) > PROPOSALS_WAITING_MAX
         or config.quota_bytes - state.resident_bytes <= GROWTH_PER_BYTE_MAX * (largest + 1)
         or largest > config.request_bytes_max
         or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX

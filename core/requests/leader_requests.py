@@ -18,7 +18,7 @@ _NO_CLIENT = object()
 class ForwardedRequests:
     """Forwarded requests by number, and answers that are ahead of this member's log."""
 
-    __slots__ = ("_early", "_open", "newest")
+    __slots__ = ("_open", "early", "newest")
 
     def __init__(self, first: int) -> None:
         """Number the requests from `first` + 1.
@@ -29,7 +29,8 @@ class ForwardedRequests:
         self.newest = first
         """Number of the last request."""
         self._open: dict[int, tuple[object, bool]] = {}
-        self._early: list[tuple[int, Reply]] = []
+        self.early: list[tuple[int, Reply]] = []
+        """Answers that wait for a log index, with that index."""
 
     def ask(self, given: QueryReceived | ChangeReceived, leader: int) -> ForwardToLeader | Reply:
         """Forward a request to the leader; without a leader, answer with an error."""
@@ -50,16 +51,16 @@ class ForwardedRequests:
             return ()
         reply = Reply(token, answer)
         if isinstance(answer, MembersAnswer) and answer.log_index > applied_index:
-            self._early.append((answer.log_index, reply))
+            self.early.append((answer.log_index, reply))
             return ()
         return (reply,)
 
     def applied(self, log_index: int) -> Iterable[Reply]:
         """Return the answers that waited for this index."""
-        if not self._early:
+        if not self.early:
             return ()
-        due = [reply for at, reply in self._early if at <= log_index]
-        self._early = [each for each in self._early if each[0] > log_index]
+        due = [reply for at, reply in self.early if at <= log_index]
+        self.early = [each for each in self.early if each[0] > log_index]
         return due
 
     def lose(self) -> list[Reply]:

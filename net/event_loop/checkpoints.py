@@ -1,7 +1,8 @@
 """Decides when the store's WAL is checkpointed into its database file.
 
 At most one checkpoint runs at a time, in the helper thread. While a checkpoint is to empty the
-WAL, nothing is written to the store.
+WAL, nothing is written to the store. The log is cut after a checkpoint, so one is also due when the
+log has grown by entries that change nothing, such as failed compares and refused puts.
 """
 
 from net.event_loop.driver_io import Job
@@ -12,24 +13,36 @@ from net.store.store import Store
 class Checkpoints:
     """Whether a checkpoint is running, and of which kind. Owned by the driver."""
 
-    __slots__ = ("_is_under_way", "_pace", "is_emptying")
+    __slots__ = ("_began_at_bytes", "_is_under_way", "_logged_bytes", "_pace", "is_emptying")
 
     def __init__(self, pace: Pace) -> None:
         self._pace = pace
         self._is_under_way = False
+        self._logged_bytes = self._began_at_bytes = 0
+        """Bytes written to the journal: as of the last tick, and of the last checkpoint."""
         self.is_emptying = False
         """Whether store writes must wait until the checkpoint has ended."""
 
+    def is_owed(self, logged_bytes: int) -> bool:
+        """Take how much the journal has written in all; return whether that needs a checkpoint."""
+        self._logged_bytes = logged_bytes
+        return not self._is_under_way and self._is_log_long()
+
+    def _is_log_long(self) -> bool:
+        return self._logged_bytes - self._began_at_bytes > self._pace.log_bytes
+
     def begin(self, store: Store) -> Job | None:
-        """Return the checkpoint to run, or None if one is running or the WAL is still short.
+        """Return the checkpoint to run, or None if one is running or WAL and log are still short.
 
         After a checkpoint of the whole WAL with no write beside it, SQLite restarts the WAL at the
         next write. Truncating the WAL here instead blocked a turn for 30 ms of CPU and 130 ms of
         I/O.
         """
-        if self._is_under_way or store.unmoved_bytes() <= self._pace.checkpoint_bytes:
+        if self._is_under_way:
             return None
-        self._is_under_way = True
+        if store.unmoved_bytes() <= self._pace.checkpoint_bytes and not self._is_log_long():
+            return None
+        self._is_under_way, self._began_at_bytes = True, self._logged_bytes
         self.is_emptying = store.wal_used_bytes() > self._pace.truncate_bytes
         return Job("checkpoint", store.checkpoint)
 

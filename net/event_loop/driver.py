@@ -306,6 +306,8 @@ class Driver:
             self._refuse(self.proposals.drop_to(self.node.timed_out_sequence), now_ms)
         if not self.disk_delay.is_quiet:
             self._mind_delay(now_ms)
+        if self._checkpoints.is_owed(self.metrics.wal_write_bytes):
+            self.buffer.hurry(now_ms)
         if self._staged_snapshots.wanted is not None:
             self._install(self._staged_snapshots.wanted)
         if self._full.is_full:

@@ -12,7 +12,7 @@ against 66).
 from collections import deque
 from collections.abc import Sequence
 
-from attrs import frozen
+from attrs import field, frozen
 
 from core.apply.auth import AuthChanged, TokenIssued
 from core.apply.machine import AlarmsNow, Applied, CompactedTo, LeaseGone, LeaseGranted, MembersNow
@@ -62,6 +62,8 @@ class Pace:
     """Delay before the next attempt after a full disk, or while another process locks the file."""
     flush_bytes: int = 1 << 20
     """Values of this size are also written at once: the store of a full disk must not lag far."""
+    log_bytes: int = field(default=8 << 20, kw_only=True)
+    """Growth of the journal after which a checkpoint runs, however little the store has changed."""
 
 
 class StoreBuffer:
@@ -146,6 +148,10 @@ class StoreBuffer:
         self._doomed.clear()
         self._dead = DeadRows()
         self._since_ms = None
+
+    def hurry(self, now_ms: int) -> None:
+        """Make a batch due now, even without rows: it moves the store's applied index."""
+        self._since_ms = now_ms - self._pace.flush_delay_ms
 
     def is_due(self, now_ms: int) -> bool:
         """Whether to write now: enough rows are gathered, or the oldest has waited long enough."""

@@ -27,7 +27,7 @@ from net.disk import Disk, DiskFull, File
 from net.encryption.cipher import CIPHER
 from net.encryption.keys import Keyring
 from net.journal.encryption import SegmentKey
-from net.journal.errors import JournalFailed
+from net.journal.errors import JournalDamaged, JournalFailed
 from net.journal.layout import (
     BLOCK_BYTES,
     ENVELOPE_AT,
@@ -63,6 +63,10 @@ PROMISES_BYTES: Final = 16 << 10
 can still follow."""
 PROMISES_SEGMENT_BYTES: Final = 1 << 20
 """A smaller segment, which only tests have, is used to its end."""
+SPARE_SEGMENTS: Final = 4
+"""Room for so many segments must stay free while the journal keeps a backlog for followers."""
+READ_PACKS_MAX: Final = 1024
+"""Most packs that `read_some` returns: about 5 ms of a turn."""
 _CARRIED: Final = (OPENING, HARD_STATE, SNAPSHOT_MARK, STORE_SWITCH)
 _NOTHING: Final = b""
 
@@ -104,6 +108,8 @@ class Journal:
         self._truncation: Frame | None = None
         self._failure: OSError | None = None
         self._syncing = Lock()
+        self.damage: JournalDamaged | None = None
+        """What `read_some` has found last; the owner reports and clears it."""
         active = self._files.get(self._end.segment)
         self._capacity = 0 if active is None else active.size_bytes()
 
@@ -229,6 +235,32 @@ class Journal:
         self._check_usable()
         return packs(self._log, self._files, first, last, self._keys)
 
+    def read_some(
+        self, first: Index, last: Index, size_bytes: int
+    ) -> Sequence[tuple[Index, Term, bytes]]:
+        """Return the first pack from `first` to `last`, and as many more as fit the size.
+
+        At a damaged pack it returns none, and sets `damage`: the store has what these packs did.
+        """
+        found: list[tuple[Index, Term, bytes]] = []
+        try:
+            for pack in self.read(first, Index(min(last, first + READ_PACKS_MAX - 1))):
+                size_bytes -= len(pack[2])
+                if size_bytes >= 0 or not found:
+                    found.append(pack)
+                if size_bytes <= 0:
+                    break
+        except JournalDamaged as damage:
+            self.damage = damage
+            return ()
+        return found
+
+    def may_grow(self) -> bool:
+        """Whether the disk has room to keep packs that only followers need."""
+        spares = self._spares
+        needed_bytes = SPARE_SEGMENTS * spares.segment_bytes
+        return not spares.is_sparing and self._disk.free_bytes(self._directory) >= needed_bytes
+
     def append(self, frames: Sequence[Frame]) -> Position:
         """Write one batch and return its end; it is durable once `synced` has reached that.
 
@@ -286,7 +318,7 @@ class Journal:
 
         The caller guarantees that the store holds everything up to `index` durably. The Raft engine
         asks for this after each checkpoint, and keeps the last 5,000 applied entries for followers
-        (`--snapshot-catchup-entries`), unless the log is larger than 64 MiB.
+        (`--snapshot-catchup-entries`), 64 MiB at most, and those behind a snapshot in transfer.
         """
         self._check_usable()
         while (number := self._log.droppable(index)) is not None:

@@ -35,7 +35,7 @@ class Spares:
     def __init__(self, disk: Disk, directory: str, *, segment_bytes: int, next_number: int) -> None:
         self._disk = disk
         self._directory = directory
-        self._segment_bytes = segment_bytes
+        self.segment_bytes = segment_bytes
         self._next_number = next_number
         self._ready: deque[tuple[int, File]] = deque()
         self._dropped: deque[int] = deque()
@@ -62,7 +62,7 @@ class Spares:
     def adopt(self, number: int) -> None:
         """Take over a prepared segment that was never written."""
         path = segment_path(self._directory, number)
-        if self._disk.size_bytes(path) == self._segment_bytes:
+        if self._disk.size_bytes(path) == self.segment_bytes:
             self._ready.append((number, self._disk.open(path)))
         else:
             self._dropped.append(number)
@@ -137,7 +137,7 @@ class Spares:
     def _recycle(self, number: int, *, keep: bool) -> None:
         """Give the file a new number, so that its old content does not verify, or delete it."""
         path = segment_path(self._directory, number)
-        fits = self._disk.size_bytes(path) == self._segment_bytes
+        fits = self._disk.size_bytes(path) == self.segment_bytes
         if not keep or not fits or len(self._ready) >= _RECYCLED_MAX:
             self._disk.unlink(path)
             self._disk.sync_directory(self._directory)
@@ -153,7 +153,7 @@ class Spares:
         if self._filling is None:
             self._filling = self._disk.create(path)
             self._filled_bytes = 0
-        goal_bytes = self._segment_bytes
+        goal_bytes = self.segment_bytes
         if self.is_sparing:
             goal_bytes = min(goal_bytes, max(self._filled_bytes, SPARING_SEGMENT_BYTES))
         slice_bytes = min(_SLICE_BYTES, goal_bytes - self._filled_bytes)

@@ -65,6 +65,12 @@ LOAD_SLICES: Final = 16
 """Slices of a received state that one job loads: 8192 rows each, 40 to 100 ms together."""
 BACKUP_KEPT_MS: Final = 60_000
 """How long a sent snapshot is kept, so that an interrupted transfer can continue."""
+STALL_MS: Final = 30_000
+"""A transfer is given up after so long without a word from its receiver,"""
+LOAD_BYTES_PER_MS: Final = 4_000
+"""and the time that loading takes at this rate, a fifth of the usual one, once all is sent."""
+NO_ROOM_AGAIN_MS: Final = 30_000
+"""Delay before the store is copied again, after a copy has filled the disk."""
 STRANGER_LOG_MS: Final = 5_000
 """Interval of the log line about refused connections, which counts the others: any peer can cause
 them."""

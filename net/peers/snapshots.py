@@ -21,7 +21,14 @@ from net.event_loop.driver_io import DriverInput, Job, SnapshotArrived, Snapshot
 from net.observe.telemetry import Logger
 from net.peers import stream
 from net.peers.hello import SNAPSHOT
-from net.peers.limits import BACKUP_KEPT_MS, LOAD_SLICES, PACE_MS
+from net.peers.limits import (
+    BACKUP_KEPT_MS,
+    LOAD_BYTES_PER_MS,
+    LOAD_SLICES,
+    NO_ROOM_AGAIN_MS,
+    PACE_MS,
+    STALL_MS,
+)
 from net.peers.links import Links
 from net.peers.staging import Loaded, Part, Stager
 from net.peers.stream import (
@@ -60,10 +67,18 @@ class _Sending:
     kept: Kept
     outgoing: Outgoing
     began_ms: int
+    heard_ms: int
+    """When the receiver last reported progress, or got the offer."""
     due_ms: int = 0
     """Earliest time of the next read."""
     served: int = 0
     """Number of client requests answered when `due_ms` was set."""
+
+    def has_stalled(self, now_ms: int) -> bool:
+        """Whether the transfer stands still, although the link is up: a disk may hang."""
+        outgoing = self.outgoing
+        loading_ms = outgoing.offer.size_bytes // LOAD_BYTES_PER_MS if outgoing.is_sent else 0
+        return now_ms - self.heard_ms >= STALL_MS + loading_ms
 
 
 @define(eq=False)
@@ -126,6 +141,8 @@ class Snapshots:
     _waiting: dict[int, int] = field(factory=dict[int, int], init=False)
     """Peers that wait for a backup: peer -> the index that it must reach."""
     _is_backing_up: bool = field(default=False, init=False)
+    _copy_at_ms: int = field(default=0, init=False)
+    """Earliest time of the next backup."""
     _kept: Kept | None = field(default=None, init=False)
     _sending: dict[int, _Sending] = field(factory=dict[int, _Sending], init=False)
     _receiving: _Receiving | None = field(default=None, init=False)
@@ -142,7 +159,10 @@ class Snapshots:
         self._now_ms = now_ms
         due = None
         for peer, sending in list(self._sending.items()) if self._sending else ():
-            if sending.due_ms <= now_ms:
+            if sending.has_stalled(now_ms):
+                self._say(peer, Stop(sending.outgoing.offer.stream))
+                self._sent(peer, well=False)
+            elif sending.due_ms <= now_ms:
                 self._read_on(peer, sending)
             elif due is None or sending.due_ms < due:
                 due = sending.due_ms
@@ -161,7 +181,8 @@ class Snapshots:
             return
         driver = self.driver
         driver.flush_now(driver.node.now_ms)
-        if driver.store.applied[0] < index or self.maintenance.is_defragmenting:
+        is_unfit = driver.store.applied[0] < index or self.maintenance.is_defragmenting
+        if is_unfit or not (self._is_backing_up or self._has_room_for_copy()):
             self.give(SnapshotGone(peer, False))
             return
         self._waiting[peer] = index
@@ -201,6 +222,31 @@ class Snapshots:
 
     # Sending.
 
+    def _has_room_for_copy(self) -> bool:
+        """Whether a copy of the store leaves room for the writes meanwhile; if not, say so."""
+        if self._now_ms < self._copy_at_ms:
+            return False
+        size_bytes = self.driver.store.size_bytes()
+        needed_bytes = size_bytes + size_bytes // 8
+        free_bytes = self.stager.disk.free_bytes(self.stager.directory)
+        if free_bytes >= needed_bytes:
+            return True
+        if (kept := self._kept) is not None and not kept.readers:
+            self._kept = None
+            self._free(kept)  # It is too old, and its room may be enough for the next attempt.
+        else:
+            self._tell_no_room(needed_bytes=needed_bytes, free_bytes=free_bytes)
+        return False
+
+    def _tell_no_room(self, **fields: object) -> None:
+        self.log.warn_every(
+            NO_ROOM_AGAIN_MS,
+            "cannot send a snapshot to a member that lags: this disk has no room for a copy of the "
+            "store; free space here, or move leadership to a member that has it",
+            directory=self.stager.directory,
+            **fields,
+        )
+
     def _back_up(self) -> None:
         self._is_backing_up = True
         self._go_on(
@@ -230,6 +276,10 @@ class Snapshots:
     def _backed_up(self, result: object) -> None:
         self._is_backing_up = False
         waiting, self._waiting = self._waiting, {}
+        if isinstance(result, DiskFull):
+            # The number of free bytes knows nothing of quotas.
+            self._copy_at_ms = self._now_ms + NO_ROOM_AGAIN_MS
+            self._tell_no_room(error=result)
         if isinstance(result, DiskFull | StoreClosed | StoreDamaged):
             for peer in waiting:
                 self.give(SnapshotGone(peer, False))
@@ -250,7 +300,7 @@ class Snapshots:
         copy, size_bytes = kept.copy, kept.reading.size_bytes
         offer = SnapshotOffer(self._streams, copy.index, copy.term, size_bytes, copy.name)
         kept.readers.add(peer)
-        self._sending[peer] = _Sending(kept, Outgoing(offer), self._now_ms)
+        self._sending[peer] = _Sending(kept, Outgoing(offer), self._now_ms, self._now_ms)
         self.driver.metrics.peer(peer).snapshot_send_inflights += 1
         self.on_sent(peer, copy.index)
         self._say(peer, offer)
@@ -265,6 +315,7 @@ class Snapshots:
         sending = self._sending.get(peer)
         if sending is None or sending.outgoing.offer.stream != message.stream:
             return  # The message belongs to a transfer that has ended.
+        sending.heard_ms = self._now_ms
         match message:
             case End(_, well):
                 self._sent(peer, well=well)

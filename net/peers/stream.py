@@ -137,6 +137,11 @@ class Outgoing:
         self._taken = 0
         self._is_reading = False
 
+    @property
+    def is_sent(self) -> bool:
+        """Whether every byte was sent."""
+        return self._sent == self.offer.size_bytes
+
     def accepted(self, offset: int) -> None:
         """Handle an ACCEPT: start at this offset."""
         if self._sent is not None or offset > self.offer.size_bytes:

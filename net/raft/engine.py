@@ -2,8 +2,8 @@
 
 The order within a step is fixed: inputs one by one, each with its consequences; then elections,
 commit index and entries, ReadIndex rounds, committed entries, one persist, and the messages, each
-with the persist that it waits for. No clock, randomness, files, threads or sockets of its own. An
-exception out of it ends the member.
+with the persist that it waits for. No clock, randomness, files, threads or sockets of its own; it
+reads old entries through `StoredLog`. An exception out of it ends the member.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -12,6 +12,7 @@ from typing import cast
 from core.cluster.landmarks import of_log
 from core.model.tuples import new
 from net.raft import replicator as raft
+from net.raft.backlog import Backlog, StoredLog, newest
 from net.raft.decisions import RaftDecisions
 from net.raft.election import Chance, ElectionTimer
 from net.raft.follower import Follower
@@ -59,7 +60,10 @@ _ALONE_INPUTS = frozenset((raft.Propose, raft.Persisted, raft.ReadIndex))
 
 
 class RaftEngine:
-    """One member's engine, from start to stop. `entries`: what its journal holds after `base`."""
+    """One member's engine, from start to stop. `entries`: what its journal holds after `base`.
+
+    With that journal as `stored`, a leader keeps the log behind a snapshot in transfer.
+    """
 
     def __init__(
         self,
@@ -70,8 +74,13 @@ class RaftEngine:
         entries: Iterable[Entry],
         chance: Chance,
         make: Make = RaftRules,
+        stored: StoredLog | None = None,
     ) -> None:
-        log = RaftLog(base, entries)
+        self._stored_to = self._dropped_to = base[0]
+        """Up to where the journal could be dropped without a backlog, and up to where it was."""
+        log = RaftLog(
+            *newest(base, entries, applied=bounds.applied_index, size_bytes=config.kept_bytes)
+        )
         applied = max(bounds.applied_index, log.base_index)
         assert applied <= log.last_index, "INV-LOG-COVERS-STATE"
         known = () if applied >= log.last_index else log.between(applied + 1, log.last_index)
@@ -82,7 +91,8 @@ class RaftEngine:
         )
         self._replica.heed_log()
         self._election_timer = ElectionTimer(config.timing, chance)
-        self._leader = Leader(self._replica, self._progress)
+        self._backlog = Backlog(self._replica, stored)
+        self._leader = Leader(self._replica, self._progress, backlog=self._backlog)
         self._follower = Follower(self._replica, self._election_timer, self._linked)
         self._votes = Votes(self._replica, self._election_timer, self._linked)
         self._stepping_down = SteppingDown(self._replica, self._leader)
@@ -275,6 +285,7 @@ class RaftEngine:
                 self._link(peer, up=isinstance(given, raft.LinkUp))
             case raft.PersistRefused(sequence, durable):
                 self._refuse(sequence)
+                self._backlog.release()
                 self._cut(min(durable, replica.applied))
             case raft.DiskRoom():
                 self._disk_room(given)
@@ -284,6 +295,7 @@ class RaftEngine:
                 self._cut(self._spared(given.index))
             case raft.SnapshotSent(peer, well):
                 self._leader.follower(peer).got_snapshot(replica.now_ms, well=well)
+                self._backlog.transfer_ended(peer, well=well)
             case raft.SnapshotReceived():
                 self._snapshot(given)
             case raft.SnapshotInstalled():
@@ -452,25 +464,28 @@ class RaftEngine:
     # Snapshots and the disk.
 
     def _spared(self, index: int) -> int:
-        """Return where to cut the log after a snapshot at `index`;
+        """Return where to cut the log once the store has all up to `index` durably.
 
-        `kept_entries` stay for followers.
+        `kept_entries` stay for followers, or as many of them as fit `kept_bytes`.
         """
         replica, config = self._replica, self._replica.config
-        upto = min(index, replica.applied)
-        if replica.log.size_bytes <= config.kept_bytes:
-            upto = min(upto, replica.applied - config.kept_entries)
-        return upto
+        wanted = replica.applied - config.kept_entries
+        return min(index, replica.applied, max(wanted, replica.log.base_within(config.kept_bytes)))
 
     def _cut(self, upto: int) -> None:
-        """Drop the log up to an index that the store holds durably."""
+        """Drop the log up to an index that the store holds durably; a backlog stays on disk."""
         replica, log = self._replica, self._replica.log
-        upto = min(upto, log.durable)
+        upto, size_bytes = min(upto, log.durable), log.size_bytes
         if log.cut(upto):
             replica.membership.cut(upto)
-            replica.out.persist.append(Persist(0, drop_to=upto))
             if replica.decisions.is_leader:
                 self._leader.cut()
+        self._stored_to = max(self._stored_to, upto)
+        cut_bytes = size_bytes - log.size_bytes
+        floor = self._backlog.droppable(self._stored_to, cut_bytes, self._progress)
+        if floor > self._dropped_to:
+            self._dropped_to = floor
+            replica.out.persist.append(Persist(0, drop_to=floor))
 
     def _snapshot(self, given: raft.SnapshotReceived) -> None:
         replica, log = self._replica, self._replica.log

@@ -4,8 +4,9 @@
 (CheckQuorum); this file keeps each follower's progress and the requests that wait for an answer.
 """
 
-from attrs import define, field
+from attrs import Factory, define, field
 
+from net.raft.backlog import Backlog
 from net.raft.changes import MARK, change_of, framed
 from net.raft.membership import fits
 from net.raft.messages import (
@@ -52,6 +53,9 @@ class Leader:
     book: dict[int, Progress]
     """Progress of all other members, and of other peers with a link."""
     transfer: LeadershipTransfer | None = None
+    backlog: Backlog = field(
+        default=Factory(lambda self: Backlog(self.replica), takes_self=True), kw_only=True
+    )
     _rounds: ReadIndexRounds = field(factory=ReadIndexRounds)
     _tokens: dict[int, int] = field(factory=dict[int, int])
     """This member's proposals in the log: index -> token."""
@@ -92,6 +96,7 @@ class Leader:
         out.resolved += [Outcome(token, refused=False) for token in self._tokens.values()]
         self._tokens.clear()
         self._leaving.clear()
+        self.backlog.release()
         for asker in self._rounds.lose():
             self._answer_read(asker, 0)
 
@@ -160,6 +165,13 @@ class Leader:
         follower.must_send = False
         head = (replica.term, previous, log.term_at(previous), commit, follower.stamp)
         replica.out.messages.append((follower.number, encode_append(head, count, packed), 0))
+
+    def beat(self, follower: Progress) -> None:
+        """Send a heartbeat to a follower that gets no entries from memory for now."""
+        if self.backlog.serves(follower):
+            self.backlog.beat(follower)
+        else:
+            self.send(follower, max(follower.match, self.replica.log.base_index), 0)
 
     def must_send(self, follower: Progress) -> bool:
         """Whether to send the commit index now, and not with the next entries.
@@ -424,11 +436,20 @@ class Leader:
             self._beaten_ms = replica.now_ms
         for follower in self.book.values():
             if follower.wants_snapshot and follower.is_linked and self._hears(follower.number):
-                base_index = max(1, replica.log.base_index)
-                if follower.asks_snapshot(replica.now_ms, base_index):
-                    replica.out.send_snapshot.append((follower.number, base_index))
+                self._catch_up(follower)
         if self.transfer is not None:
             self._hand_over(self.transfer)
+
+    def _catch_up(self, follower: Progress) -> None:
+        """Send what the log in memory no longer has: entries from the disk, else a snapshot."""
+        replica = self.replica
+        if self.backlog.serves(follower):
+            self.backlog.send(follower)
+            return
+        index = max(1, replica.log.base_index)
+        if follower.asks_snapshot(replica.now_ms, index):
+            follower.snapshot_index = index = self.backlog.hold_for(follower.number, index)
+            replica.out.send_snapshot.append((follower.number, index))
 
     def _next_beat_ms(self) -> int:
         """Return when the first of `hearing` is due a heartbeat. Makes no list (hot path)."""

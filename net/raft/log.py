@@ -110,6 +110,15 @@ class RaftLog:
             count += 1
         return count
 
+    def base_within(self, size_bytes: int) -> int:
+        """Return where to cut the log so that the rest fits a size. Cost O(entries before that)."""
+        index, excess_bytes = self.base_index, self.size_bytes - size_bytes
+        for entry in self._entries:
+            if excess_bytes <= 0:
+                break
+            index, excess_bytes = entry.index, excess_bytes - len(entry.payload)
+        return index
+
     def retreat(self, index: int, term: int) -> int:
         """Return the newest index up to `index` whose term is at most `term`.
 

@@ -38,13 +38,15 @@ class RaftConfig:
     kept_entries: int = 5_000
     """How many applied entries the log keeps after a snapshot, for followers that lag a little,"""
     kept_bytes: int = 64 << 20
-    """unless the log is larger than this."""
+    """as far as the whole log then fits this size."""
     message_bytes: int = 1 << 20
     """Size limit of the entries in one AppendEntries request; a longer single entry goes alone."""
     hurries: bool = True
     """Whether to start PreVote soon after the link to the leader breaks."""
     alone_ms: int = field(default=0, kw_only=True)
     """How long a cluster's only voter waits before it leads for the first time after a start."""
+    backlog_bytes: int = field(default=1 << 30, kw_only=True)
+    """How much more the journal may keep behind a snapshot in transfer (`net.raft.backlog`)."""
     is_pack: Callable[[bytes], bool] = _accept_any
     """Whether a payload that another member forwards is valid and may be appended."""
 

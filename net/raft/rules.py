@@ -155,7 +155,7 @@ class RaftRules:
         is_due = now_ms - follower.sent_ms >= heartbeat_ms
         if follower.wants_snapshot:
             if is_due:
-                self._leader.send(follower, max(follower.match, log.base_index), 0)
+                self._leader.beat(follower)
             return
         while follower.next <= log.last_index and not follower.is_full:
             count = log.count_within(follower.next, replica.config.message_bytes)

@@ -83,6 +83,11 @@ class Monitor:
                 waiting=[f"{each:x}" for each in held.waiting],
                 upgrade=[f"{each:x}" for each in held.outdated],
             )
+        journal = self._opened.driver.journal
+        if journal.damage is not None:
+            self._log.error("old entries of the journal are damaged: a member that lags gets a "
+                            "snapshot instead. Check this disk", error=journal.damage)  # fmt: skip
+            journal.damage = None
         storage = self._storage
         if storage is not None and not self._ticks % ceil(storage.setting.interval_ms / 1000):
             storage.check(self._free_bytes())

@@ -25,6 +25,7 @@ from net.peers.mesh import Dialler, Mesh, Self
 from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
 from net.peers.staging import Stager
+from net.raft.backlog import BACKLOG_BYTES_MIN
 from net.raft.engine import RaftEngine
 from net.raft.factory import decisions_of
 from net.raft.local import LocalEngine
@@ -103,12 +104,14 @@ def raft_engine(config: Config, bits: Callable[[int], int]) -> Engine:
                 kept_entries=config.catchup_entries,
                 is_pack=_is_pack,
                 alone_ms=alone_ms,
+                backlog_bytes=max(config.quota_bytes, BACKLOG_BYTES_MIN),
             ),
             bounds,
             base=(before, journal.term_at(before)),
             entries=(Entry(*each) for each in entries),
             chance=Random(bits(64)),
             make=decisions_of(has_library_decide=config.has_library_decide),
+            stored=journal,
         )
 
     return make

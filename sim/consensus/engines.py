@@ -19,6 +19,7 @@ from core.model.operations import MemberAdd, MemberPromote, MemberRemove, Member
 from core.model.settings import NodeConfig
 from net.peers.limits import CALL_MS
 from net.raft import messages
+from net.raft.backlog import StoredLog
 from net.raft.engine import RaftEngine
 from net.raft.factory import decisions_of
 from net.raft.local import LocalEngine
@@ -53,6 +54,7 @@ def engine_of(
     truth: RaftChecker,
     chance: Callable[[], Random],
     lossy: bool = False,
+    stored: StoredLog | None = None,
 ) -> Replicator:
     """Return a member's engine for one life, from what its journal contains.
 
@@ -76,7 +78,13 @@ def engine_of(
             )
             make = decisions_of(has_library_decide=options.engine == "pysyncobj")
             engine = RaftEngine(
-                config, bounds, base=base, entries=entries, chance=chance(), make=make
+                config,
+                bounds,
+                base=base,
+                entries=entries,
+                chance=chance(),
+                make=make,
+                stored=stored,
             )
             applied = max(bounds.applied_index, base[0])
             later = (entry for entry in entries if entry.index > applied)

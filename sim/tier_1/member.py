@@ -290,6 +290,7 @@ class Member:
             truth=self.truth,
             chance=partial(self.world.chance, f"engine/{self.number}"),
             lossy=self.options.datagrams,
+            stored=self.disk.journal,
         )
 
     def _replay(self) -> None:

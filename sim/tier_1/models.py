@@ -10,6 +10,7 @@ from random import Random
 
 from attrs import define, field
 
+from core.model.ids import Index, Term
 from core.model.members import configuration, from_rows
 from core.mvcc.loading import Facts, Row, load
 from core.mvcc.state import NOT_COMPACTED, State
@@ -170,6 +171,35 @@ class JournalModel:
     def drop_to(self, index: int) -> None:
         """Remove the packs up to an index, which the store has durably."""
         self.durable.drop_to(index)
+
+    @property
+    def first_index(self) -> Index:
+        """Index of the oldest durable pack."""
+        return Index(self.durable.base_index + 1)
+
+    def term_at(self, index: Index) -> Term:
+        """Return the term of a durable pack, or of the one before the first."""
+        term = self.durable.term_at(index)
+        assert term is not None, "INV-JOURNAL-CONTIGUOUS"
+        return Term(term)
+
+    def read_some(
+        self, first: Index, last: Index, size_bytes: int
+    ) -> Sequence[tuple[Index, Term, bytes]]:
+        """Return the first durable pack from `first` to `last`, and as many more as fit."""
+        base = self.durable.base_index
+        assert base < first <= last <= self.durable.last_index, "INV-JOURNAL-CONTIGUOUS"
+        found: list[tuple[Index, Term, bytes]] = []
+        for entry in self.durable.entries[first - base - 1 : last - base]:
+            size_bytes -= len(entry.payload)
+            if size_bytes < 0 and found:
+                break
+            found.append((Index(entry.index), Term(entry.term), entry.payload))
+        return found
+
+    def may_grow(self) -> bool:
+        """Whether the disk has room."""
+        return not self.is_full
 
     def give_up_reserve(self) -> None:
         """Free space for a few more batches."""

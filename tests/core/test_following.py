@@ -32,6 +32,7 @@ from core.model.answers import LeaseKeepAliveAnswer, LeaseTimeToLiveAnswer
 from core.model.codec import ProposalId, Proposed
 from core.model.errors import LEADER_CHANGED, NO_LEADER, TIMED_OUT, TIMED_OUT_LEADER
 from core.model.operations import (
+    AlarmSet,
     Command,
     Compact,
     LeaseGrant,
@@ -258,3 +259,15 @@ def test_a_lease_granted_between_ticks_has_its_whole_time_from_then() -> None:
     assert not [each for each in node.step(Ticked(3_700)) if isinstance(each, Propose)]
     (effect,) = node.step(Ticked(3_900))
     assert isinstance(effect, Propose)
+
+
+def test_a_member_that_lags_behind_a_disarm_does_not_refuse_a_put() -> None:
+    node = Node(State(), CONFIG)
+    node.step(Deposed(1, leader=5))
+    commit(node, 1, AlarmSet(5, 1, raised=True))
+    assert list(node.step(CommandReceived("client", Put(b"k", b"v"), 0))) == []
+    (effect,) = node.begin_reads()
+    assert isinstance(effect, ReadIndex)
+    node.step(ReadReady(effect.round, 2))
+    effects = commit(node, 2, AlarmSet(5, 1, raised=False))
+    assert [each.command for each in effects if isinstance(each, Propose)] == [Put(b"k", b"v")]

@@ -33,6 +33,8 @@ SLOW = frozenset(
         "full-disk-after-a-clean-stop",
         "leader-whose-disk-hangs",
         "recover-with-a-mounted-journal",
+        "refused-puts-use-up-the-reserve",
+        "snapshot-needs-room-on-the-leader",
         "stop-as-process-1",
     }
 )

@@ -30,6 +30,7 @@ from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
 from net.peers.staging import Stager
 from net.raft.engine import RaftEngine
+from net.raft.factory import decisions_of
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
@@ -188,7 +189,11 @@ class PeerWorld(MeshWorld):
         kept_entries: int = 5_000,
         voters_wanted: int = 0,
         quotas: Mapping[int, int] = MappingProxyType({}),
+        backlog_bytes: int = 1 << 30,
+        has_library_decide: bool = False,
     ) -> None:
+        self.backlog_bytes = backlog_bytes
+        self.has_library_decide = has_library_decide
         self.quotas = quotas
         self.directory = directory
         self.kept_entries = kept_entries
@@ -296,11 +301,19 @@ class PeerWorld(MeshWorld):
         before = journal.first_index - 1
         entries = [Entry(*each) for each in journal.read(journal.first_index, journal.last_index)]
         return RaftEngine(
-            RaftConfig(member, Timing(), kept_entries=self.kept_entries, is_pack=_is_pack),
+            RaftConfig(
+                member,
+                Timing(),
+                kept_entries=self.kept_entries,
+                is_pack=_is_pack,
+                backlog_bytes=self.backlog_bytes,
+            ),
             bounds,
             base=(before, journal.term_at(before)),  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]  # an index
             entries=entries,
             chance=Random(self.chance.getrandbits(64)),
+            make=decisions_of(has_library_decide=self.has_library_decide),
+            stored=journal,
         )
 
 

@@ -198,12 +198,11 @@ class PysyncobjDecisions:
             self._library_ms = CLOCK.now_ms
         if not life.is_leader:
             return
-        base_index = replica.log.base_index
         for follower in self._leader.hearing():
             # Heartbeats for members that the library may not send to.
             follower.expire_in_flight(now_ms - 5 * heartbeat_ms)
             if now_ms - follower.sent_ms >= heartbeat_ms:
-                self._leader.send(follower, max(follower.match, base_index), 0)
+                self._leader.beat(follower)
 
     def _teach(self) -> None:
         """Have the library replicate to learners, and to removed members until they know of it."""

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,8 @@ from net.peers import staging
 from net.peers.limits import BACKUP_KEPT_MS, PACE_MS
 from net.peers.staging import Part
 from net.peers.stream import Chunk, Outgoing
-from tests.support.peer_world import PeerMember, PeerWorld
+from net.store.store import Store
+from tests.support.peer_world import PeerMember, PeerWorld, SmallDisk
 
 pytestmark = pytest.mark.full
 
@@ -179,4 +181,28 @@ def test_a_disk_without_room_keeps_nothing_of_a_snapshot_and_gets_it_later(
     generations = {path.name for path in (world.directory / f"m{away}").glob("state-*.db")}
     assert generations == {f"state-{back.driver.store.generation}.db"}
     assert not full
+    world.close()
+
+
+@pytest.mark.parametrize("free_bytes", [1 << 20, 1 << 40], ids=["no space", "a quota"])
+def test_a_leader_without_room_for_a_copy_says_so_and_does_not_keep_filling_its_disk(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch, free_bytes: int
+) -> None:
+    leader, away = lagging(world)
+    copies: list[str] = []
+
+    def overflow(_: Store, path: str) -> Iterator[None]:
+        copies.append(path)
+        yield
+        raise DiskFull(path)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(SmallDisk, "free_bytes", lambda *_: free_bytes)
+        patch.setattr(Store, "copying", overflow)
+        world.begin(away, range(1, 4))
+        world.run(6_000, step_ms=100)
+    assert len(copies) == (free_bytes > 1 << 20)
+    assert sum("no room for a copy" in line for line in world.nodes[leader.id].lines) == 1
+    world.run(27_000 if copies else 2_000, step_ms=250)
+    assert len(keys(world.wholes[away])) == 30
     world.close()

@@ -1,0 +1,174 @@
+"""The entries behind a snapshot in transfer: kept on disk, and sent from there after it.
+
+Without them a follower that is slower to receive a snapshot than the leader is to cut its log would
+need the next snapshot at once, for ever. The log in memory is cut as usual; only the journal keeps
+more. A follower's hold on it ends when
+
+* it has caught up: a cut finds that it needs nothing of what is cut;
+* it has made no progress for `PATIENCE_MS`, unless its transfer runs, which the shell watches;
+* the backlog outgrows `RaftConfig.backlog_bytes`, or the disk runs short of room;
+* this member no longer leads.
+"""
+
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+from attrs import define, field
+
+from core.model.ids import Index, Term
+from net.raft.messages import encode_append, encode_entries
+from net.raft.progress import Progress
+from net.raft.replica import Replica
+from net.raft.replicator import Entry
+
+PATIENCE_MS = 30_000
+BACKLOG_BYTES_MIN = 1 << 30
+"""A member allows a backlog as large as its quota, since a transfer grows with that; or this."""
+
+
+class StoredLog(Protocol):
+    """The durable log, which `net.journal` implements."""
+
+    @property
+    def first_index(self) -> Index:
+        """Index of the oldest entry. The repair of damage may drop even those that are held."""
+        ...
+
+    def term_at(self, index: Index) -> Term:
+        """Return the term of an entry that was not dropped, or of the one before the first."""
+        ...
+
+    def read_some(
+        self, first: Index, last: Index, size_bytes: int
+    ) -> Sequence[tuple[Index, Term, bytes]]:
+        """Return about so many bytes of the entries from `first` on; none if they are damaged."""
+        ...
+
+    def may_grow(self) -> bool:
+        """Whether the disk has room to keep more than this member itself needs."""
+        ...
+
+
+@define
+class _Hold:
+    """One follower's claim on the entries after an index."""
+
+    index: int
+    is_in_transfer: bool = True
+    ends_ms: int | None = None
+    """When it ends without progress; None until the first transfer has ended."""
+
+    def has_ended(self, now_ms: int) -> bool:
+        return not self.is_in_transfer and self.ends_ms is not None and now_ms >= self.ends_ms
+
+
+@define
+class Backlog:
+    """The holds of a leader's followers. Without a `stored` log there are none."""
+
+    replica: Replica
+    stored: StoredLog | None = None
+    _holds: dict[int, _Hold] = field(factory=dict[int, _Hold])
+    _cuts: deque[tuple[int, int]] = field(factory=deque[tuple[int, int]])
+    """(index, bytes) of each cut of the log in memory that the journal has not followed."""
+
+    def hold_for(self, member: int, index: int) -> int:
+        """Keep the log behind a snapshot at `index` or later; return the index to ask for.
+
+        That is an earlier one if the member has a hold: an interrupted transfer can then go on.
+        """
+        if self.stored is None:
+            return index
+        hold = self._holds.get(member)
+        if hold is None or hold.has_ended(self.replica.now_ms):
+            hold = self._holds[member] = _Hold(index)
+        hold.is_in_transfer = True
+        return max(hold.index, min(index, self.stored.first_index - 1))
+
+    def transfer_ended(self, member: int, *, well: bool) -> None:
+        """Note the end of a transfer. Transfers that fail again and again are no progress."""
+        if (hold := self._holds.get(member)) is not None:
+            hold.is_in_transfer = False
+            if well or hold.ends_ms is None:
+                hold.ends_ms = self.replica.now_ms + PATIENCE_MS
+
+    def release(self) -> None:
+        """End all holds."""
+        self._holds.clear()
+
+    def droppable(self, upto: int, cut_bytes: int, book: Mapping[int, Progress]) -> int:
+        """Note that the log in memory was cut up to an index; return how far the journal may be."""
+        holds, cuts, now_ms = self._holds, self._cuts, self.replica.now_ms
+        if cut_bytes:
+            cuts.append((upto, cut_bytes))
+        if holds and self.stored is not None and not self.stored.may_grow():
+            self.release()
+        for member, hold in list(holds.items()):
+            match = book[member].match
+            if match > hold.index:
+                hold.index, hold.is_in_transfer, hold.ends_ms = match, False, now_ms + PATIENCE_MS
+            held_bytes = sum(size for index, size in cuts if index > hold.index)
+            is_too_large = held_bytes > self.replica.config.backlog_bytes
+            if match >= self.replica.log.base_index or is_too_large or hold.has_ended(now_ms):
+                del holds[member]
+        floor = min([upto, *(hold.index for hold in holds.values())])
+        while cuts and cuts[0][0] <= floor:
+            cuts.popleft()
+        return floor
+
+    def serves(self, follower: Progress) -> bool:
+        """Whether the next entry of a follower is kept for it, and on disk alone."""
+        hold = self._holds.get(follower.number)
+        if hold is None or self.stored is None:
+            return False
+        first = max(hold.index + 1, self.stored.first_index)
+        return first <= follower.next <= self.replica.log.base_index
+
+    def send(self, follower: Progress) -> None:
+        """Send one message of entries to a follower that it `serves`, if the window has room."""
+        assert self.stored is not None, "only a stored log serves"
+        if follower.is_full:
+            return
+        base_index, size_bytes = self.replica.log.base_index, self.replica.config.message_bytes
+        read = self.stored.read_some(Index(follower.next), Index(base_index), size_bytes)
+        if not read:
+            del self._holds[follower.number]
+            return
+        self._append(follower, [Entry(*each) for each in read])
+        follower.wants_snapshot = follower.next <= base_index
+
+    def beat(self, follower: Progress) -> None:
+        """Send a heartbeat to a follower that it `serves`; it follows the entries in flight."""
+        self._append(follower, ())
+
+    def _append(self, follower: Progress, entries: Sequence[Entry]) -> None:
+        assert self.stored is not None, "only a stored log serves"
+        replica, previous = self.replica, follower.next - 1
+        packed, commit = encode_entries(entries), replica.decisions.commit
+        follower.stamp += 1
+        if entries:
+            follower.next += len(entries)
+            follower.record_sent(len(packed))
+        follower.commit_sent, follower.sent_ms, follower.held_ms = commit, replica.now_ms, 0
+        follower.must_send = False
+        term = self.stored.term_at(Index(previous))
+        head = (replica.term, previous, term, commit, follower.stamp)
+        replica.out.messages.append((follower.number, encode_append(head, len(entries), packed), 0))
+
+
+def newest(
+    base: tuple[int, int], entries: Iterable[Entry], *, applied: int, size_bytes: int
+) -> tuple[tuple[int, int], Iterable[Entry]]:
+    """Return base and entries of a log to start with: no more applied ones than fit the size.
+
+    So a start does not load a backlog into memory.
+    """
+    kept: deque[Entry] = deque()
+    for entry in entries:
+        kept.append(entry)
+        size_bytes -= len(entry.payload)
+        while size_bytes < 0 and kept and kept[0].index <= applied:
+            oldest = kept.popleft()
+            base, size_bytes = (oldest.index, oldest.term), size_bytes + len(oldest.payload)
+    return base, kept
