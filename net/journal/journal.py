@@ -53,7 +53,7 @@ from net.journal.layout import (
 )
 from net.journal.log import Log, Place
 from net.journal.reading import packs
-from net.journal.recovery import DECRYPTING, Recovery, recover
+from net.journal.recovery import DECRYPTING, Recovery, make_durable, recover
 from net.journal.scan import replay, segment_path
 from net.journal.spares import Spares
 
@@ -111,7 +111,9 @@ class Journal:
         self.damage: JournalDamaged | None = None
         """What `read_some` has found last; the owner reports and clears it."""
         active = self._files.get(self._end.segment)
-        self._capacity = 0 if active is None else active.size_bytes()
+        self._unrepaired = recovery.unrepaired
+        self._capacity = 0 if active is None or self._unrepaired else active.size_bytes()
+        """Size of the newest segment; 0 while the recovery is unfinished, so that nothing fits."""
 
     @classmethod
     def open(
@@ -322,7 +324,7 @@ class Journal:
         """
         self._check_usable()
         while (number := self._log.droppable(index)) is not None:
-            if number >= self._synced.segment:
+            if number >= (self._unrepaired or self).synced.segment:
                 return  # The frames that supersede it are not durable yet.
             self._drop_oldest(number)
 
@@ -464,16 +466,35 @@ class Journal:
         if capacity >= PROMISES_SEGMENT_BYTES and frames[-1].type == PACK:
             capacity -= PROMISES_BYTES
         if end.offset + len(batch.data) > capacity:
-            self._begin_segment(frames)
+            if self._unrepaired is None:
+                self._begin_segment(frames)
+            else:
+                self._finish_recovery()
+                self._write_batch(frames)
             return
         self._write(self._files[end.segment], end.offset, batch.data, stored)
         self._enter(frames, batch, end)
+
+    def _finish_recovery(self) -> None:
+        """Do the writes of the recovery that a full disk has refused, if any. Raises DiskFull."""
+        if self._unrepaired is None:
+            return
+        try:
+            make_durable(self._unrepaired, self._files)
+        except DiskFull:
+            raise
+        except OSError as error:
+            self._failure = error
+            raise
+        self._unrepaired = None
+        self._capacity = self._files[self._end.segment].size_bytes()
 
     def _begin_segment(self, frames: Sequence[Frame]) -> None:
         """Write a batch as a new segment's first, with the frames that dropping old ones loses.
 
         If the batch is larger than a segment, its segment becomes larger.
         """
+        self._finish_recovery()
         number, file = self._take_spare()
         base = self._log.last_index
         made = file.size_bytes() // BLOCK_BYTES

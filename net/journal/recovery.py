@@ -4,13 +4,17 @@ Bytes that can be read may be in the page cache only: after a kill because they 
 after a failed fdatasync because the kernel marks the pages as clean, so that a later fdatasync
 reports success. So everything after the last recorded synced end is written again, then synced.
 Recognised remains of a torn tail are overwritten with zeros, so that each tear is reported once.
+
+A full file system that copies on write refuses these writes. Then the unused segments are deleted
+for room. If that is not enough, the bytes are only synced, which suffices after a kill, and the
+journal takes no batch until they are written again.
 """
 
 from typing import Final
 
 import attrs
 
-from net.disk import Disk, File
+from net.disk import Disk, DiskFull, File
 from net.encryption.keys import Keyring
 from net.journal.encryption import SegmentKey, segment_keys
 from net.journal.layout import Frame, Position
@@ -40,6 +44,8 @@ class Recovery:
     chain: int
     torn_bytes: int
     keys: dict[int, SegmentKey] = attrs.Factory(dict[int, SegmentKey])
+    unrepaired: Survey | None = None
+    """What `make_durable` must still be called with, once the disk has room."""
 
 
 def recover(
@@ -61,11 +67,11 @@ def recover(
     try:
         for number in found.accepted:
             files[number] = disk.open(segment_path(directory, number))
-        _make_durable(found, files)
         for number in found.spare:
             spares.adopt(number)
         for number in found.leftover:
             spares.give_back(number)
+        unrepaired = None if _repair(found, files, spares) else found
         spares.recycle_all()
         if disk.exists(f"{directory}/{DECRYPTING}"):
             spares.delete_all()
@@ -76,8 +82,9 @@ def recover(
         spares.close()
         raise
     return Recovery(
-        found.log, found.latest, files, spares, found.end, found.chain, found.torn_bytes, keys
-    )
+        found.log, found.latest, files, spares, found.end, found.chain, found.torn_bytes, keys,
+        unrepaired,
+    )  # fmt: skip
 
 
 def _remove_unfinished(disk: Disk, directory: str) -> None:
@@ -86,7 +93,22 @@ def _remove_unfinished(disk: Disk, directory: str) -> None:
             disk.unlink(f"{directory}/{name}")
 
 
-def _make_durable(found: Survey, files: dict[int, File]) -> None:
+def _repair(found: Survey, files: dict[int, File], spares: Spares) -> bool:
+    """Make durable what was accepted; return False if a full disk allows only a sync."""
+    for _ in range(2):
+        try:
+            make_durable(found, files)
+        except DiskFull:
+            spares.delete_all()
+        else:
+            return True
+    for number, _, _ in unsynced_stretches(found):
+        files[number].datasync()
+    return False
+
+
+def make_durable(found: Survey, files: dict[int, File]) -> None:
+    """Write the unsynced bytes again, erase a torn tail, and sync. Raises DiskFull."""
     touched: set[int] = set()
     for number, start, end in unsynced_stretches(found):
         file = files[number]

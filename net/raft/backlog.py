@@ -31,7 +31,7 @@ class StoredLog(Protocol):
     """The durable log, which `net.journal` implements."""
 
     @property
-    def first_index(self) -> Index:
+    def first_index(self) -> int:
         """Index of the oldest entry. The repair of damage may drop even those that are held."""
         ...
 

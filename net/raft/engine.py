@@ -594,13 +594,11 @@ class RaftEngine:
             self._resign()
 
     def _write_owed_term(self) -> None:
-        """Write the term that the full disk refused, if it is time; else send nothing."""
+        """Write the term that the full disk refused, if it is time."""
         replica = self._replica
         has_news = replica.log.has_changed and not replica.room.is_held
         if replica.now_ms >= self._owed_ms or has_news:
             replica.has_voted = True
-        else:
-            replica.out.messages.clear()
 
     def _whole(self) -> RaftOutput:
         replica, out = self._replica, self._replica.out

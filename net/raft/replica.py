@@ -1,7 +1,7 @@
 """One member's Raft state: log, term, vote, membership, and the output that a step gathers.
 
 The other parts of the engine decide which member is sent what. A message leaves once its term
-and the entry that it acknowledges are durable.
+and the entry that it acknowledges are durable; `net.raft.unwritten_term` has the exception.
 """
 
 from collections.abc import Callable
@@ -15,6 +15,7 @@ from net.raft.membership import Membership
 from net.raft.messages import Message, encode
 from net.raft.replicator import Entry, HardState, Outcome, Persist, Role
 from net.raft.room import Room
+from net.raft.unwritten_term import without_promise
 
 
 @frozen
@@ -140,10 +141,22 @@ class Replica:
 
     def gated(self) -> list[tuple[int, bytes, int]]:
         """Return the step's messages, each with the persist sequence it waits for (0: none)."""
-        term = self._term_sequence if self._term_sequence > self._persisted else 0
+        if self._term_sequence > self._persisted:
+            return self._gated_by_term()
         gated: list[tuple[int, bytes, int]] = []
         for peer, data, index in self.out.messages:
-            gated.append((peer, data, max(term, self.log.gate_of(index)) if index else term))
+            gated.append((peer, data, self.log.gate_of(index) if index else 0))
+        return gated
+
+    def _gated_by_term(self) -> list[tuple[int, bytes, int]]:
+        """The term is not durable yet. If the disk has refused it, no message can wait for it."""
+        gated: list[tuple[int, bytes, int]] = []
+        settled = min(self.commit, self.log.durable)
+        for peer, data, index in self.out.messages:
+            if self.room.is_held and (harmless := without_promise(data, settled=settled)):
+                gated.append((peer, harmless, 0))
+            elif not self.owes_term:
+                gated.append((peer, data, max(self._term_sequence, self.log.gate_of(index))))
         return gated
 
     # The disk.

@@ -334,7 +334,7 @@ def _disk(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
     if vitals.is_disk_stalled:
         yield Finding(
             "critical", "sync",
-            f"The disk of {member.label} does not complete a sync: its clients fail.",
+            f"The disk of {member.label} does not complete a sync.",
             "Check that disk or volume, and the kernel's log. The member resumes by itself.",
         )  # fmt: skip
     elif vitals.recent.syncs >= SYNCS_MIN and vitals.recent.sync_p99_ms > SYNC_MS_MAX:

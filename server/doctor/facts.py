@@ -67,7 +67,7 @@ class Vitals(NamedTuple):
     backup_last_s: int = 0
     recent: Recent = Recent()
     is_disk_stalled: bool = False
-    """Whether it fails readiness probes because a sync does not complete."""
+    """Whether a sync of its journal, or a checkpoint of its store, does not complete."""
     is_damaged: bool = False
     """Whether its store or journal awaits a repair."""
     damage_found: int = 0

@@ -194,7 +194,7 @@ groups:
           trine_disk_stalled{job="trine"} == 1
         labels: {severity: critical}
         annotations:
-          summary: 'The disk of {{ $labels.instance }} does not complete a sync. Its clients fail.'
+          summary: 'The disk of {{ $labels.instance }} does not complete a sync.'
           description: Check that disk or volume, and the kernel's log. The member resumes by itself.
 
       - alert: TrineDiskLow

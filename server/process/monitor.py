@@ -1,7 +1,7 @@
 """Watches over a running member: history, disk space and memory; serves doctor and status page.
 
-Rule: it has no timer. The platform calls `tick` when it wakes anyway, and all else is loaded and
-done only when it is asked for. The simulator has no monitor.
+Rule: it has no timer in the loop. The platform calls `tick` when it wakes anyway, and all else is
+loaded and done only when it is asked for. The simulator has no monitor.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from server.configuration.memory import memory_use
 from server.doctor.history import SAMPLE_S
 from server.doctor.vitals import Instruments
 from server.http.endpoint import HttpEndpoint
+from server.process.blocked_threads import BlockedThreads
 from server.process.disk_reports import DiskReports
 from server.process.huge_pages import HugePages
 from server.process.low_memory import LowMemory
@@ -50,6 +51,7 @@ class Monitor:
         self._config = config
         self._nursery = nursery
         self._free_bytes = partial(free_bytes, where, log)
+        self._threads = BlockedThreads(log)
         self._instruments = Instruments(opened.driver, config, self._free_bytes)
         self._log = log
         self._memory = LowMemory(log)
@@ -59,7 +61,8 @@ class Monitor:
         self._ticks = 0
         self._applied_index = 0
         opened.driver.on_disk_state = DiskReports(log, where.journal).changed
-        endpoint.measure_machine = self._instruments.measure
+        endpoint.measure_machine = self._measure
+        nursery.start_soon(self._watch_threads)
         endpoint.status_pages = lambda request: self._doctor.answer(request)
         endpoint.port.serve_doctor(lambda asked: self._doctor.begin(asked))
 
@@ -91,6 +94,17 @@ class Monitor:
         storage = self._storage
         if storage is not None and not self._ticks % ceil(storage.setting.interval_ms / 1000):
             storage.check(self._free_bytes())
+
+    def _measure(self) -> None:
+        self._instruments.measure()
+        self._opened.driver.metrics.disk_stalled |= self._threads.is_blocked
+
+    async def _watch_threads(self) -> None:
+        self._threads.start()
+        try:
+            await trio.sleep_forever()
+        finally:
+            self._threads.close()
 
     @cached_property
     def _doctor(self) -> DoctorService:

@@ -10,7 +10,7 @@ A client notices a fault here only if a majority fails at the right moment.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from net.raft.messages import AppendEntriesResponse, Message, RequestVote
+from net.raft.messages import NO_ROOM, AppendEntriesResponse, Message, RequestVote
 from net.raft.replicator import Entry, HardState, RaftOutput, Replicator
 
 
@@ -82,7 +82,10 @@ class DiskRules:
     def sent(self, peer: int, message: Message) -> None:
         """Check an acknowledgement, a vote or a request for votes as it leaves."""
         if isinstance(message, AppendEntriesResponse):
-            self._ballot = max(self._ballot, (message.term, 0))
+            is_committed = message.upto <= self._engine.commit_index
+            # These stay true in an older term, so a full disk that refuses the term may send them.
+            if not (message.differs or (message.upto_term == NO_ROOM and is_committed)):
+                self._ballot = max(self._ballot, (message.term, 0))
             entry = None if message.differs else self._entries.get(message.upto)
             # A later leader may have replaced the entry while the message waited.
             is_current = message.term == self._engine.role.term

@@ -172,11 +172,6 @@ class JournalModel:
         """Remove the packs up to an index, which the store has durably."""
         self.durable.drop_to(index)
 
-    @property
-    def first_index(self) -> Index:
-        """Index of the oldest durable pack."""
-        return Index(self.durable.base_index + 1)
-
     def term_at(self, index: Index) -> Term:
         """Return the term of a durable pack, or of the one before the first."""
         term = self.durable.term_at(index)

@@ -30,6 +30,8 @@ PATIENCE_S = 300
 RIGHT, WRONG = 0, 1
 SLOW = frozenset(
     {
+        "full-btrfs-member-starts",
+        "full-btrfs-member-stops-reading",
         "full-disk-after-a-clean-stop",
         "leader-whose-disk-hangs",
         "recover-with-a-mounted-journal",

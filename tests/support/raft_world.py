@@ -40,6 +40,8 @@ class Member:
     sync_us: int = SYNC_US
     full: bool = False
     """Its disk takes terms and votes alone, and what the reserve gives once that is spent."""
+    copies_on_write: bool = False
+    """Whether its full disk refuses terms and votes too."""
     has_spent: bool = False
     """It gave up its reserve, because the log needed its disk."""
     silent: bool = False
@@ -125,9 +127,10 @@ class Member:
         world = self.world
         refused = 0
         for persist in out.persist:
+            needs_room = persist.append or self.copies_on_write
             if persist.drop_to is not None:
                 self.disk.drop_to(persist.drop_to)
-            elif (self.full and persist.append and not self.has_spent) or refused:
+            elif (self.full and needs_room and not self.has_spent) or refused:
                 self._was_full = True
                 refused = refused or persist.sequence
                 self._inbox.append(raft.PersistRefused(persist.sequence, self.disk.applied_index))

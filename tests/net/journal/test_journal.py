@@ -349,6 +349,27 @@ def test_terms_and_votes_still_fit_where_a_full_disk_takes_no_pack(size_bytes: i
     assert again.last_index == index
 
 
+@pytest.mark.parametrize("has_spare", [True, False])
+def test_a_journal_opens_after_a_kill_on_a_full_disk_that_copies_on_write(
+    disk: SimDisk, has_spare: bool
+) -> None:
+    journal, _ = open_journal(disk)
+    if has_spare:
+        prepare_all(journal)
+    journal.append([pack(1)])
+    after = disk.restart("all")
+    after.faults.copies_on_write, after.faults.capacity_bytes = True, after.used_bytes
+    again, recovered = open_journal(after)
+    assert recovered.last_index == 1
+    if not has_spare:
+        with pytest.raises(DiskFull):
+            again.append([pack(2)])
+        after.faults.capacity_bytes = None
+    again.append([pack(2)])
+    again.sync()
+    assert open_journal(after.restart("none"))[1].last_index == 2
+
+
 def test_a_journal_opens_on_a_full_disk(disk: SimDisk) -> None:
     filled(disk, 1)
     after = disk.restart("none")

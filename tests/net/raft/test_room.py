@@ -13,6 +13,7 @@ from net.raft.messages import (
     encode,
 )
 from net.raft.replicator import ChangeKind
+from net.raft.unwritten_term import without_promise
 from tests.support.raft_storm import Storm
 from tests.support.raft_world import Member, RaftWorld
 
@@ -106,6 +107,29 @@ def test_a_member_without_room_writes_the_term_of_a_new_leader() -> None:
     assert two.engine is not None
     assert served(three) == [b"a", b"b"]
     assert three.disk.hard.term == two.engine.role.term == 2
+
+
+def test_a_member_that_cannot_write_the_new_term_goes_on_serving_and_promises_nothing() -> None:
+    world, (one, two, three) = started()
+    three.full = three.copies_on_write = True
+    world.propose(one, b"a")
+    world.run(150)
+    world.transfer(one, 2)
+    for number in range(12):
+        world.run(110)
+        world.propose(three, b"%d" % number)
+    world.run(110)
+    assert served(three) == [b"a", *(b"%d" % number for number in range(12))]
+    assert three.disk.hard.term == 1
+    assert two.engine is not None
+    assert two.engine.lacks_room(3)
+    assert two.engine.match_of(3) <= len(three.disk.entries)
+
+
+def test_without_a_durable_term_only_committed_entries_are_acknowledged() -> None:
+    ack = AppendEntriesResponse(2, 9, False, 1, NO_ROOM)
+    assert without_promise(encode(ack), settled=5) == encode(ack._replace(upto=5))
+    assert without_promise(encode(PreVoteResponse(2)), settled=5) is None
 
 
 def test_it_gives_up_its_reserve_once_no_member_can_lead_without_it() -> None:

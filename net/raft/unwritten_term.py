@@ -1,0 +1,33 @@
+"""What a follower may send while its full disk refuses even the new term, as btrfs and ZFS do.
+
+It gives no vote, so after a crash it may return to the older term. These messages stay true then,
+and with them it goes on applying entries from memory, answering reads and forwarding writes:
+
+* requests to the leader, and the confirmation that it knows no later term;
+* rejections of entries, and acknowledgements of committed ones, which no leader truncates.
+"""
+
+from net.raft.messages import (
+    AppendEntriesResponse,
+    ForwardedProposal,
+    HeartbeatResponse,
+    NeedSnapshot,
+    ReadIndexRequest,
+    decode,
+    encode,
+)
+
+_PROMISE_NOTHING = (ForwardedProposal, HeartbeatResponse, NeedSnapshot, ReadIndexRequest)
+
+
+def without_promise(data: bytes, *, settled: int) -> bytes | None:
+    """Return a message in a form that needs no durable term; None if it has none.
+
+    `settled`: the index up to which the log is both committed and durable here.
+    """
+    message = decode(data)
+    if isinstance(message, AppendEntriesResponse):
+        return (
+            data if message.differs else encode(message._replace(upto=min(message.upto, settled)))
+        )
+    return data if isinstance(message, _PROMISE_NOTHING) else None
