@@ -196,6 +196,9 @@ class Metrics:
     encryption_keys_needed: int = attrs.field(default=0, kw_only=True)
     encryption_reload_failures_total: int = attrs.field(default=0, kw_only=True)
     disk_full: int = attrs.field(default=0, kw_only=True)
+    refuses_clients: int = attrs.field(default=0, kw_only=True)
+    two_histories: int = attrs.field(default=0, kw_only=True)
+    lost_writes: int = attrs.field(default=0, kw_only=True)
     disk_stalled: int = attrs.field(default=0, kw_only=True)
     leader_changes_seen_total: int = 0
     heartbeat_send_failures_total: int = 0

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 from typing import Final, Literal, NamedTuple
 
+from core.cluster.disputes import Matter
 from core.model.limits import LEASE_COST_BYTES, VERSION_COST_BYTES
 from server.configuration.memory import NEAR_LIMIT_PERCENT, size_text
 from server.doctor.facts import MEMBER_CERTIFICATE, OLDER_RELEASE, VOTER, Facts, Member, Vitals
@@ -31,6 +32,7 @@ LEADER_CHANGES_MAX: Final = 5
 """A rolling restart of three members causes fewer."""
 CLOCK_OFFSET_MS_MAX: Final = 1_000
 CERTIFICATE_WARNING_S: Final = 30 * DAY_S
+_NEED_CONSENT: Final = (Matter.CONSENT, Matter.OTHER_NEEDS_CONSENT)
 _LATELY: Final = f"in the last {span_text(RECENT_S)}"
 
 
@@ -271,7 +273,79 @@ def _held_back(facts: Facts) -> set[str]:
     return {one for each in facts.reports for one in each.held_back}
 
 
+def _histories(facts: Facts) -> Iterator[Finding]:
+    """Show each member that is in dispute with another about the cluster's history."""
+    sides: dict[str, tuple[int, int, bool]] = {}
+    for own in facts.reports:
+        for other in own.refused:
+            if other.matter in (Matter.TWO_HISTORIES, Matter.BEGAN_ALONE):
+                sides[own.id] = own.applied_index, own.applied_term, bool(own.leader)
+                claimed = other.applied_index, other.applied_term, other.has_leader
+                sides.setdefault(other.member, claimed)
+    if not sides:
+        return
+    told = "; ".join(
+        f"{facts.label_of(each)} is at entry {index:,} of term {term}, and "
+        f"{'serves' if serves else 'has no quorum'}"
+        for each, (index, term, serves) in sorted(sides.items(), key=lambda each: each[1])
+    )
+    yield Finding(
+        "critical", "histories",
+        f"The cluster has two histories, and each may hold writes that the other lacks: {told}.",
+        "Choose one. To keep one that serves, run `trine rejoin DIR` on each member of the other. "
+        "To keep one without a quorum, stop all members, and see `trine recover --help`.",
+    )  # fmt: skip
+
+
+def _refusals(facts: Facts) -> dict[str, str]:
+    """Return the members whose data directory is not accepted, each with the matter."""
+    found: dict[str, str] = {}
+    for own in facts.reports:
+        for other in own.refused:
+            is_own = other.matter in (Matter.OUTDATED, Matter.CONSENT)
+            member = own.id if is_own else other.member
+            if found.get(member) not in _NEED_CONSENT:
+                found[member] = other.matter
+    return found
+
+
+def _directories(facts: Facts) -> Iterator[Finding]:
+    for member, matter in sorted(_refusals(facts).items()):
+        problem = f"{facts.label_of(member)} has lost its data directory, or runs on an old one."
+        if matter in _NEED_CONSENT:
+            remedy = "Automatic replacement is off. Run `trine rejoin DIR` on its machine."
+        elif matter in (Matter.TWO_HISTORIES, Matter.BEGAN_ALONE):
+            continue
+        elif facts.leader:
+            remedy = "Wait: the leader replaces it, and the member keeps its old files."
+        else:
+            remedy = (
+                "Only a leader can replace it. If a volume is not mounted, stop that member and "
+                "mount it. If a majority has lost its data, see `trine recover --help`."
+            )
+        yield Finding("warning", "directory", problem, remedy, member)
+    explained = _refusals(facts).keys() | _held_back(facts)
+    for own in facts.reports:
+        if own.refuses_clients and own.id not in explained and not own.refused:
+            yield Finding(
+                "warning", "directory",
+                f"{facts.label_of(own.id)} serves no client: it does not have the data yet.",
+                "Wait: it gets the data from the leader. If this lasts, read its log.", own.id,
+            )  # fmt: skip
+
+
 # One member.
+
+
+def _lost_writes(_: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
+    if vitals.lost_writes:
+        yield Finding(
+            "critical", "lost",
+            f"{member.label} has joined this cluster from another history: its old files may hold "
+            "acknowledged writes that the cluster lacks.",
+            "They are in its data directory, in the folder before-join-TIME with the file "
+            "LOST-WRITES. Read that file, and delete it when you are done.",
+        )  # fmt: skip
 
 
 def _silence(facts: Facts, member: Member) -> Finding:
@@ -297,9 +371,9 @@ def _silence(facts: Facts, member: Member) -> Finding:
 
 def _replication(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
     see_log = "Its log says why. Check the peer URLs, the firewall and the peer certificates."
-    held_back = _held_back(facts)
+    held_back = _held_back(facts) | {each.id for each in facts.reports if each.refuses_clients}
     if member.id in held_back:
-        return  # `_upgrade` has the reason.
+        return  # `_upgrade` or `_directories` has the reason.
     # A connection has two ends; the one with the lower id reports it.
     unlinked = [e.id for e in facts.reports if e.id > member.id and e.id not in vitals.linked]
     unlinked = [each for each in unlinked if each not in held_back]
@@ -429,6 +503,8 @@ def _clients(_: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
 _CLUSTER_RULES: Final = (
     _quorum,
     _corruption,
+    _histories,
+    _directories,
     _quota,
     _history,
     _backups,
@@ -436,4 +512,6 @@ _CLUSTER_RULES: Final = (
     _versions,
     _upgrade,
 )
-_MEMBER_RULES: Final = (_replication, _disk, _damage, _machine, _certificates, _clients)
+_MEMBER_RULES: Final = (
+    _replication, _lost_writes, _disk, _damage, _machine, _certificates, _clients,
+)  # fmt: skip

@@ -41,6 +41,18 @@ class Recent(NamedTuple):
     """Whether some watcher was behind at each sample of the last minute."""
 
 
+class Refused(NamedTuple):
+    """Another member that this one has no connection with because of a data directory."""
+
+    member: str
+    matter: str
+    """A value of `core.cluster.disputes.Matter`."""
+    applied_index: int = 0
+    """This and the rest are what the other member claimed."""
+    applied_term: int = 0
+    has_leader: bool = False
+
+
 class Vitals(NamedTuple):
     """What one member says of itself."""
 
@@ -75,6 +87,13 @@ class Vitals(NamedTuple):
     held_back: tuple[str, ...] = ()
     """The members whose new data directory cannot be accepted before `outdated` are upgraded."""
     outdated: tuple[str, ...] = ()
+
+    applied_term: int = 0
+    refuses_clients: bool = False
+    """Whether its data directory is in doubt, or still incomplete."""
+    refused: tuple[Refused, ...] = ()
+    lost_writes: int = 0
+    """Number of its folders with old files that may hold writes which the cluster lacks."""
 
 
 class Member(NamedTuple):

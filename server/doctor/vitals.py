@@ -6,23 +6,34 @@ import time
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 
+from core.cluster.disputes import Matter
 from core.cluster.upgrading import HeldBack, held_back
 from core.management.tables import TrustedKey
 from core.mvcc.state import State
 from core.mvcc.usage import history_bytes, uncompacted_revisions
+from net.disk import RealDisk
 from net.event_loop.driver import Driver
+from net.peers.greeter import Greeter
 from net.transport.tls import file_validity
 from server.configuration.config import Config
 from server.configuration.memory import memory_use, resident_bytes
-from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Vitals
+from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Refused, Vitals
 from server.doctor.history import History, Sample
+from server.process.rejoining import folders_with_lost_writes
 from server.version import TRINE_BUILD
 
 
 class Instruments:
     """Reads the state of one running member. Nothing here walks over its keys."""
 
-    def __init__(self, driver: Driver, config: Config, free_bytes: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        driver: Driver,
+        config: Config,
+        free_bytes: Callable[[], int],
+        greeter: Greeter | None = None,
+    ) -> None:
+        self._greeter = greeter
         self._driver = driver
         self._config = config
         self._free_bytes = free_bytes
@@ -47,12 +58,15 @@ class Instruments:
         )
 
     def measure(self) -> None:
-        """Set the gauges of history, disk, memory, clock and certificates."""
+        """Set the gauges of history, disk, memory, data directories, clock and certificates."""
         state, metrics = self._driver.node.state, self._driver.metrics
         metrics.uncompacted_revisions = uncompacted_revisions(state)
         metrics.history_bytes = history_bytes(state)
         metrics.disk_available_bytes = self._free_bytes()
         metrics.memory_used_bytes, metrics.memory_limit_bytes, _ = memory_use()
+        metrics.two_histories = sum(each.matter == Matter.TWO_HISTORIES for each in self._refused())
+        metrics.refuses_clients = int(self._greeter is not None and self._greeter.refuses_clients)
+        metrics.lost_writes = len(list(folders_with_lost_writes(RealDisk(), self._config.data_dir)))
         metrics.clock_s = round(time.time())
         ends_s = [each.ends_s for each in certificates(self._config)]
         metrics.certificate_expiry_s = min(ends_s + client_certificate_ends(state), default=0)
@@ -95,6 +109,17 @@ class Instruments:
             damage_found=metrics.damage_found_total,
             held_back=tuple(f"{each:x}" for each in held.waiting),
             outdated=tuple(f"{each:x}" for each in held.outdated),
+            applied_term=driver.node.state.applied_term,
+            refuses_clients=bool(metrics.refuses_clients),
+            refused=self._refused(),
+            lost_writes=metrics.lost_writes,
+        )
+
+    def _refused(self) -> tuple[Refused, ...]:
+        disputes = {} if self._greeter is None else self._greeter.disputes
+        return tuple(
+            Refused(f"{peer:x}", matter, claim.applied_index, claim.applied_term, claim.has_leader)
+            for peer, (matter, claim) in sorted(disputes.items())
         )
 
 

@@ -125,6 +125,21 @@ GAUGES: Final[tuple[Scalar, ...]] = (
         "encryption_keys_needed",
     ),
     ("trine_disk_full", "1 while the disk of this member is full.", "disk_full"),
+    (
+        "trine_directory_refused",
+        "1 while this member serves no client because its data directory is outdated or empty.",
+        "refuses_clients",
+    ),
+    (
+        "trine_members_with_another_history",
+        "Number of members that have committed other entries than this one.",
+        "two_histories",
+    ),
+    (
+        "trine_folders_with_lost_writes",
+        "Number of folders before-join-TIME that may hold writes which the cluster lacks.",
+        "lost_writes",
+    ),
     ("trine_disk_stalled", "1 while the disk of this member completes no sync.", "disk_stalled"),
     (
         "etcd_server_proposals_committed_total",

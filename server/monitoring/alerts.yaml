@@ -189,6 +189,31 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is full. It acknowledges no writes.'
           description: Free 128 MiB or more. The member catches up by itself.
 
+      - alert: TrineTwoHistories
+        expr: |
+          trine_members_with_another_history{job="trine"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} and another member have different histories.'
+          description: Each may hold writes that the other lacks. trine doctor shows both.
+
+      - alert: TrineWritesLost
+        expr: |
+          trine_folders_with_lost_writes{job="trine"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has old files with writes that the cluster may lack.'
+          description: Read the file LOST-WRITES in its data directory's folder before-join-TIME.
+
+      - alert: TrineDirectoryRefused
+        expr: |
+          trine_directory_refused{job="trine"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} serves no client: its data is outdated or incomplete.'
+          description: trine doctor and its log say what it waits for.
+
       - alert: TrineDiskStalled
         expr: |
           trine_disk_stalled{job="trine"} == 1

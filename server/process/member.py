@@ -44,6 +44,7 @@ from server.process.disk_space import has_room
 from server.process.identity import member_id
 from server.process.member_view import ControlServices
 from server.process.monitor import Monitor
+from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
 from server.process.verifier import Verifier
@@ -118,6 +119,7 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
     sockets = ground.listen(config, log, boundary)
     try:
         opened = ground.open(config, _node_config(config, ground), metrics, log)
+        _require_own(config, opened)
     except BaseException:
         sockets.close()
         raise
@@ -170,6 +172,14 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
         code = _close(opened, port, log)
     restart = None if departures is None else departures.restart
     return restart if restart is not None and code == EXIT_OK else code
+
+
+def _require_own(config: Config, opened: Opened) -> None:
+    try:
+        require_own_directory(config, opened)
+    except RefusedToStartError:
+        opened.close()
+        raise
 
 
 def _close(opened: Opened, port: ClientPort, log: Logger) -> int:

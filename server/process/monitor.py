@@ -52,7 +52,7 @@ class Monitor:
         self._nursery = nursery
         self._free_bytes = partial(free_bytes, where, log)
         self._threads = BlockedThreads(log)
-        self._instruments = Instruments(opened.driver, config, self._free_bytes)
+        self._instruments = Instruments(opened.driver, config, self._free_bytes, opened.greeter)
         self._log = log
         self._memory = LowMemory(log)
         self._pages = HugePages(log)

@@ -147,6 +147,24 @@ def lone_engine(config: Config) -> Engine:
     return make
 
 
+def require_own_directory(config: Config, opened: Opened) -> None:
+    """Raise RefusedToStartError if the flags are those of another member than the directory's.
+
+    On each other's directories two members would both reach a third, and never each other.
+    """
+    members, urls = opened.driver.node.state.members, set(config.advertise_peer)
+    own = members.get(opened.identity.member_id)
+    if own is None or own.name == config.name or urls & set(own.peer_urls):
+        return
+    for other in members.values():
+        if other.name == config.name and urls & set(other.peer_urls):
+            raise RefusedToStartError(
+                f"{config.data_dir} is the data directory of the member {own.name}, but name and "
+                f"peer URL are those of the member {other.name}: give each member its own "
+                "directory; they may have been exchanged"
+            )
+
+
 def _is_pack(payload: bytes) -> bool:
     """Whether a payload that another member proposes is a valid pack."""
     try:

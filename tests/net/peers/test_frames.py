@@ -5,15 +5,18 @@ from random import Random
 import attrs
 import pytest
 
-from core.cluster.incarnations import LIVES_MAX, Claim, Standing
+from core.cluster.incarnations import LIVES_MAX, Claim, Standing, Verdict
+from core.cluster.landmarks import LANDMARKS_MAX
 from net.peers.frames import HEAD_BYTES, FrameError, FrameReader, framed
 from net.peers.hello import (
     Hello,
     Refusal,
     decode_hello,
     decode_refusal,
+    decode_verdict,
     encode_hello,
     encode_refusal,
+    encode_verdict,
 )
 from net.peers.limits import GREETING_BYTES_MAX
 
@@ -85,9 +88,32 @@ def test_a_greeting_comes_back_as_it_went() -> None:
 
 def test_the_largest_greeting_is_read_by_the_released_build() -> None:
     lives = [2**64 - 1] * LIVES_MAX
-    urls = tuple(f"https://member-{number}.example.com:2380" for number in range(20))
-    hello = Hello(1, 2, 3, 4, claim=Claim(5, lives), urls=urls, reads=44)
-    assert len(encode_hello(hello)) <= GREETING_BYTES_MAX == 4096
+    urls = tuple(f"https://member-{number}.example.com:2380" for number in range(25))
+    claim = Claim(5, lives, successor=6)
+    assert len(encode_hello(Hello(1, 2, 3, 4, claim=claim, urls=urls, reads=44))) <= 4096
+    claim = claim._replace(landmarks=tuple((each, each) for each in range(LANDMARKS_MAX)))
+    hello = Hello(1, 2, 3, 4, claim=claim, urls=urls, reads=44, replaces=False)
+    said = encode_verdict(Verdict.OTHER_HISTORY, hello)
+    assert len(said) <= GREETING_BYTES_MAX
+    assert decode_verdict(said) == (Verdict.OTHER_HISTORY, hello)
+
+
+@pytest.mark.parametrize(
+    "field", ["has_writes", "is_sole_voter", "began_alone", "abstains", "is_given_up"]
+)
+def test_each_fact_about_a_log_is_read_as_it_was_written(field: str) -> None:
+    claim = Claim(5, [6], successor=7, term=8, leader=9, landmarks=((1, 2),), knows_life=10)
+    claim = claim._replace(has_writes=False)._replace(**{field: True})  # type: ignore[arg-type]
+    hello = Hello(1, 2, 3, 4, claim=claim, reads=44)
+    whole = encode_hello(hello)
+    assert decode_hello(whole) == hello
+    for size in range(whole.index(b"DIR2") + 4, len(whole)):
+        with pytest.raises(FrameError, match=r"about a log|entries of a log"):
+            decode_hello(whole[:size])
+
+
+def test_a_verdict_of_a_later_release_accepts_nothing() -> None:
+    assert decode_verdict(b"\xff") == (Verdict.AGAIN, None)
 
 
 def test_a_greeting_whose_claim_is_cut_is_refused() -> None:

@@ -1,4 +1,4 @@
-"""Members report their data directories when they connect, and are accepted or start empty.
+"""Members report their data directories when they connect, and are accepted or must wait.
 
 What a member has applied and logged is written by hand (`applied`); mesh and greeter are the
 shipped ones.
@@ -15,19 +15,32 @@ from attrs import define, field
 from core.apply.agreement import Agreement, Mark
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.users import Auth
+from core.cluster.conduct import Conduct, Step
+from core.cluster.disputes import Matter
 from core.cluster.incarnations import Verdict
 from core.events.inputs import Greeted, StatesDiffer
 from core.management.database import Management
 from core.model.codec import NEWEST_KIND
 from core.model.members import Member
 from net.event_loop.driver import Driver
+from net.peers.connection import PeerConnection
+from net.peers.consent import Consent
 from net.peers.greeter import Greeter, Incarnation
-from net.peers.hello import Contact
+from net.peers.hello import REFUSALS, Contact, Hello, Refusal
 from net.peers.known_members import KnownMembers
+from net.peers.limits import ASK_MS
+from net.peers.mesh import Mesh
+from net.raft.replicator import Withhold
+from net.transport.application import Codec
 from sim.environment.disk import SimDisk
-from tests.support.mesh_world import MeshWorld
+from tests.support.mesh_world import MeshWorld, shown
 
 NAMED = {1: 101, 2: 102, 3: 103}
+
+
+def named_at(incarnation: int) -> int:
+    """Return the index of the entry that names a directory: 1 for 101, 40 for any but the first."""
+    return incarnation % 100 if incarnation in (0, *NAMED.values()) else 40
 
 
 def applied(
@@ -41,24 +54,44 @@ def applied(
 ) -> Driver:
     """The part of a driver that a greeter reads."""
     table = {
-        each: Member(each, f"m{each}", (), incarnation=number) for each, number in named.items()
+        each: Member(each, f"m{each}", (), incarnation=number, named_at=named_at(number))
+        for each, number in named.items()
     }
     state = SimpleNamespace(
         members=table,
         applied_index=index,
+        applied_term=2,
+        revision=9,
+        leases={},
+        removed=frozenset(),
         auth=Auth(revision=auth_revision),
         management=Management(),
     )
     engine = SimpleNamespace(
         members=dict.fromkeys(named, True),
-        role=SimpleNamespace(leader=leader, is_leader=leader == member),
+        role=SimpleNamespace(term=2, leader=leader, is_leader=leader == member),
+        landmarks=(),
         match_of=lambda _: 0,
         replaced_at=lambda _: 0,
     )
-    node = SimpleNamespace(state=state, agreement=Agreement())
-    return cast(
-        Driver, SimpleNamespace(node=node, engine=engine, journal=SimpleNamespace(last_index=end))
+    node = SimpleNamespace(
+        state=state, agreement=Agreement(), config=SimpleNamespace(replaces_directories=True)
     )
+    return cast(
+        Driver,
+        SimpleNamespace(
+            node=node, engine=engine, journal=SimpleNamespace(first_index=1, last_index=end)
+        ),
+    )
+
+
+class Older(Mesh):
+    """Refuses as release 0.1.1 does after a late greeting."""
+
+    __slots__ = ()
+
+    def judge(self, connection: PeerConnection, hello: Hello) -> tuple[Refusal, str]:
+        return Refusal.FORGOTTEN, "the cluster does not accept this data directory"
 
 
 @define
@@ -66,7 +99,7 @@ class Told:
     """The results of one member's greeter."""
 
     greeter: Greeter
-    given: list[Greeted | StatesDiffer] = field(factory=list[Greeted | StatesDiffer])
+    given: list[object] = field(factory=list[object])
     forgotten: list[Sequence[Contact]] = field(factory=list[Sequence[Contact]])
 
 
@@ -74,8 +107,10 @@ def greets(world: MeshWorld, member: int, number: int, driver: Driver, **more: o
     """Have a member greet with a directory."""
     disk = SimDisk(Random(member))
     disk.make_directory("/data")
-    incarnation = Incarnation(number, [1], **more)  # type: ignore[arg-type]  # its fields
-    greeter = Greeter(member, incarnation, driver, KnownMembers(disk, "/data"))
+    incarnation = Incarnation(number, [1], successor=number + 1_000, **more)  # type: ignore[arg-type]  # its fields
+    greeter = Greeter(
+        member, incarnation, driver, KnownMembers(disk, "/data"), consent=Consent(disk, "/data")
+    )
     told = Told(greeter)
     greeter.give, greeter.when_forgotten = told.given.append, told.forgotten.append
     world.nodes[member].mesh.greeter = greeter
@@ -87,7 +122,7 @@ def test_members_whose_directories_the_log_names_are_linked() -> None:
     all_told = [greets(world, each, NAMED[each], applied(each, NAMED)) for each in NAMED]
     world.run(2_000)
     assert [node.linked for node in world.nodes.values()] == [{2, 3}, {1, 3}, {1, 2}]
-    assert {(each.peer, each.incarnation) for each in all_told[0].given} == {(2, 102), (3, 103)}  # type: ignore[union-attr]
+    assert {(each.peer, each.incarnation) for each in all_told[0].given} == {(2, 102), (3, 103)}  # type: ignore[attr-defined]
     assert all(told.forgotten == [] for told in all_told)
 
 
@@ -110,15 +145,181 @@ def test_a_release_without_the_management_database_is_refused_once_it_is_used() 
     assert verdicts == [Verdict.TOO_OLD, Verdict.COUNTS]
 
 
-def test_another_directory_gets_no_link_and_is_told_to_begin_again() -> None:
-    world = MeshWorld(3)
-    one, two = (greets(world, each, NAMED[each], applied(each, NAMED)) for each in (1, 2))
-    copy = greets(world, 3, 999, applied(3, NAMED, leader=0))
-    world.run(2_000)
+def matters(told: Told) -> dict[int, Matter]:
+    return {peer: dispute.matter for peer, dispute in told.greeter.disputes.items()}
+
+
+def test_a_replaced_directory_abstains_and_leaves_only_for_a_successor_in_the_log() -> None:
+    world, named = MeshWorld(3), {**NAMED, 3: 300}
+    one, two = (greets(world, each, NAMED[each], applied(each, named)) for each in (1, 2))
+    old = greets(world, 3, 103, applied(3, NAMED, leader=0, index=20))
+    world.run(20_000, step_ms=50)
     assert [world.nodes[each].linked for each in NAMED] == [{2}, {1}, set()]
-    assert len(copy.forgotten) == 1
-    assert {each.id for each in copy.forgotten[0]} == {1, 2}
+    assert (old.greeter.conduct, old.given, old.forgotten) == (
+        Conduct.ABSTAINS,
+        [Withhold(True)],
+        [],
+    )
+    assert Greeted(3, 1_103, False, NEWEST_KIND) in one.given
+    assert not [each for each in two.given if isinstance(each, Greeted) and each.peer == 3]
+
+    two.greeter.driver = applied(2, {**NAMED, 3: 1_103})
+    world.run(3_000)
+    assert old.greeter.departure is not None
+    assert (old.greeter.departure.step, old.greeter.departure.may_lose_writes) == (
+        Step.REJOINS,
+        False,
+    )
+    assert [{each.id for each in by} for by in old.forgotten] == [{1, 2}]
     assert one.forgotten == two.forgotten == []
+
+
+@pytest.mark.parametrize("late", range(4))
+def test_a_greeting_that_is_late_at_any_step_casts_no_doubt(late: int) -> None:
+    world = MeshWorld(2)
+    named = {1: 101, 2: 102}
+    leader, follower = (greets(world, each, named[each], applied(each, named)) for each in named)
+    ends: list[Codec] = []
+    dialled = SimpleNamespace(info=shown(1), adopt=ends.append)
+    world.nodes[1].roster.contacts = {}
+    world.nodes[2].mesh.dialler = SimpleNamespace(  # type: ignore[assignment]
+        dial=lambda _, done: done(dialled), deliver=lambda: None
+    )
+    world.nodes[2].mesh.tick(world.now_ms)
+    ends.append(world.nodes[1].mesh.accepted(shown(2), world.now_ms))
+    for step in range(4):
+        data = ends[step % 2].take(1 << 20)
+        if step == late:  # Meanwhile the follower acknowledges an entry over another connection.
+            follower.greeter.driver.journal.last_index = 51  # type: ignore[misc]
+            leader.greeter.driver.engine.match_of = lambda _: 51  # type: ignore[method-assign]
+        ends[1 - step % 2].feed(data, world.now_ms)
+    assert [world.nodes[each].linked for each in named] == [{2}, {1}]
+    assert matters(leader) == matters(follower) == {}
+
+
+def test_the_verdict_of_an_older_release_makes_only_a_blank_founder_restart() -> None:
+    for index, restarts in ((50, 0), (0, 1)):
+        world = MeshWorld(2)
+        driver = applied(2, NAMED, leader=0, index=index, end=index or 3)
+        if not index:
+            driver.node.state.members.clear()
+        told = greets(world, 2, 102, driver, founding_index=0 if index else 3)
+        world.nodes[1].mesh.__class__ = Older
+        world.run(3_000)
+        assert (len(told.forgotten), told.greeter.refuses_clients) == (restarts, False)
+
+
+def test_an_older_release_is_never_told_to_give_up_its_directory() -> None:
+    assert Refusal.FORGOTTEN not in {why for why, _ in REFUSALS.values()}
+
+
+def forked() -> tuple[MeshWorld, Told, Told]:
+    """Member 3 has committed entry 50 in term 1, the others in term 2."""
+    world = MeshWorld(3)
+    one, _ = (greets(world, each, NAMED[each], applied(each, NAMED)) for each in (1, 2))
+    driver = applied(3, NAMED, leader=0)
+    driver.node.state.applied_term = 1
+    return world, one, greets(world, 3, 103, driver)
+
+
+def test_another_history_keeps_its_files_and_serves_no_client_until_it_is_given_up() -> None:
+    world, one, other = forked()
+    world.run(20_000, step_ms=50)
+    assert (one.greeter.conduct, other.greeter.conduct) == (Conduct.SERVES, Conduct.STANDS_APART)
+    assert matters(one) == {3: Matter.TWO_HISTORIES}
+    assert all(
+        any("trine rejoin DIR" in line for line in each.lines) for each in world.nodes.values()
+    )
+    assert not [each for each in one.given if isinstance(each, Greeted) and each.peer == 3]
+
+    assert other.greeter.consent is not None
+    other.greeter.consent.give()
+    world.run(3_000)
+    assert Greeted(3, 1_103, False, NEWEST_KIND) in one.given
+    assert other.forgotten == []
+
+
+def test_another_history_stays_one_when_the_logs_no_longer_show_it() -> None:
+    world, _, other = forked()
+    world.run(3_000)
+    for each in (1, 2):
+        greets(world, each, NAMED[each], applied(each, NAMED, index=9_000, end=9_000))
+    world.run(5_000)
+    assert (world.nodes[3].linked, other.greeter.refuses_clients) == (set(), True)
+
+
+def test_landmarks_are_stored_once_the_journal_drops_them() -> None:
+    told = greets(MeshWorld(1), 1, 101, driver := applied(1, NAMED))
+    driver.engine.landmarks = ((1, 1), (9, 1), (10, 2))  # type: ignore[misc]
+    told.greeter.keep_house()
+    assert told.greeter.acquaintances.record.landmarks == ()
+    driver.journal.first_index, driver.engine.landmarks = 20, ()  # type: ignore[misc]
+    told.greeter.keep_house()
+    assert told.greeter.acquaintances.record.landmarks == ((1, 1), (9, 1), (10, 2), (50, 2))
+
+
+def test_with_replacement_off_both_ends_name_the_command() -> None:
+    world = MeshWorld(3)
+    one, _ = (greets(world, each, NAMED[each], applied(each, NAMED)) for each in (1, 2))
+    one.greeter.driver.node.config.replaces_directories = False  # type: ignore[misc]
+    empty = greets(world, 3, 999, applied(3, {}, leader=0, index=0, end=0))
+    world.run(3_000)
+    assert (matters(one), matters(empty)) == ({3: Matter.OTHER_NEEDS_CONSENT}, {1: Matter.CONSENT})
+    assert Greeted(3, 999, False, NEWEST_KIND) not in one.given
+    assert empty.greeter.consent is not None
+    empty.greeter.consent.give()
+    world.run(3_000)
+    assert Greeted(3, 999, False, NEWEST_KIND) in one.given
+
+
+def test_consent_ends_when_the_leader_accepts_the_directory() -> None:
+    world = MeshWorld(2)
+    _, two = (greets(world, each, NAMED[each], applied(each, NAMED)) for each in (1, 2))
+    assert two.greeter.consent is not None
+    two.greeter.consent.give()
+    world.run(2_000)
+    assert (world.nodes[2].linked, two.greeter.consent.is_given) == ({1}, False)
+
+
+def test_an_open_link_ends_when_the_table_names_another_directory() -> None:
+    world = MeshWorld(3)
+    told = {each: greets(world, each, NAMED[each], applied(each, NAMED)) for each in NAMED}
+    world.run(2_000)
+    told[2].greeter.driver = applied(2, {**NAMED, 3: 300})
+    world.run(200)
+    assert world.nodes[2].linked == {1}
+
+
+def test_the_only_voter_leads_once_the_members_that_it_knows_have_answered_or_had_time() -> None:
+    for answers, after_ms in ((True, 2_000), (False, ASK_MS + 1_100)):
+        world, named = MeshWorld(2), {1: 101, 2: 102}
+        told = {
+            each: greets(world, each, named[each], applied(each, named, leader=0)) for each in named
+        }
+        for each in told.values():
+            each.greeter.driver.engine.members[2] = False  # type: ignore[index]
+        world.nodes[2].listens = answers
+        world.run(20 if answers else ASK_MS - 100)
+        early = [each for each in told[1].given if isinstance(each, Withhold)]
+        world.run(after_ms)
+        assert early[:1] == [Withhold(True)]
+        assert answers or early == [Withhold(True)]
+        assert [each for each in told[1].given if isinstance(each, Withhold)][1:] == [
+            Withhold(False)
+        ]
+
+
+def test_a_successor_does_not_lead_before_its_log_has_its_own_entry() -> None:
+    world = MeshWorld(2)
+    greets(world, 2, 102, applied(2, {1: 999, 2: 102}, leader=2))
+    new = greets(world, 1, 999, applied(1, {}, leader=0, index=0, end=0))
+    world.run(2_000)
+    # The first entries make its predecessor the only voter.
+    new.greeter.driver = applied(1, {1: 101}, leader=0, index=3, end=39)
+    world.run(200)
+    withheld = [each for each in new.given if isinstance(each, Withhold)]
+    assert (withheld, new.greeter.claim().is_sole_voter) == ([Withhold(True)], False)
+    assert new.greeter.refuses_clients
 
 
 def test_an_empty_directory_waits_and_the_leader_hears_of_it() -> None:
@@ -162,6 +363,9 @@ def test_a_founder_that_never_starts_is_told_of_once_in_a_while() -> None:
 def test_a_member_that_lags_takes_one_that_the_log_admits_later() -> None:
     world = MeshWorld(2)
     lags = greets(world, 1, 101, applied(1, {1: 101}, index=10))
+    lags.greeter.driver.engine.role.leader = 0  # type: ignore[misc]
+    lags.greeter.driver.engine.role.is_leader = False  # type: ignore[misc]
+    lags.greeter.driver.engine.members[3] = True  # type: ignore[index]
     ahead = applied(2, {1: 101, 2: 102}, leader=2)
     table = ahead.node.state.members
     table[2] = table[2]._replace(named_at=20)
@@ -211,24 +415,34 @@ def test_a_member_that_began_alone_advises_recovery_from_the_other_member(index:
     assert alone.forgotten == []
 
 
-def test_an_outdated_directory_is_told_so_by_a_member_that_it_does_not_know() -> None:
+def test_a_first_member_that_began_alone_leaves_for_a_recovered_cluster_that_names_it() -> None:
     world = MeshWorld(2)
-    old = greets(world, 1, 999, applied(1, {1: 999, 4: 104}, leader=0, index=10))
-    table = unknown_member(world, leader=2).greeter.driver.node.state.members
-    table[1] = table[1]._replace(named_at=30)
-    world.run(5_000)
-    assert [[each.id for each in by] for by in old.forgotten] == [[2]]
+    world.begin(2, range(1, 3), cluster=0xC2)
+    alone = greets(world, 1, 999, applied(1, {1: 999}), began_alone=True)
+    cluster = unknown_member(world, leader=2)
+    world.run(3_000)
+    assert (alone.greeter.conduct, world.nodes[1].linked) == (Conduct.ABSTAINS, set())
+    assert Greeted(1, 1_999, False, NEWEST_KIND) in cluster.given
+
+    table = cluster.greeter.driver.node.state.members
+    table[1] = table[1]._replace(incarnation=1_999)
+    world.run(3_000)
+    departure = alone.greeter.departure
+    assert departure is not None
+    assert (departure.cluster_id, departure.may_lose_writes) == (0xC2, True)
 
 
-def test_a_member_alone_with_its_state_is_told_to_begin_again() -> None:
+def test_a_member_alone_with_its_state_abstains_and_applies_for_a_successor() -> None:
     world = MeshWorld(3)
     drivers = {each: applied(each, NAMED) for each in NAMED}
     told = {each: greets(world, each, NAMED[each], drivers[each]) for each in NAMED}
     world.run(2_000)
     for each, driver in drivers.items():
         driver.node.agreement.applied(Mark(256, 8 if each == 2 else 7))
-    world.run(500)
-    assert [len(each.forgotten) for each in told.values()] == [0, 1, 0]
+    world.run(4_000)
+    assert [each.greeter.refuses_clients for each in told.values()] == [False, True, False]
+    assert (world.nodes[2].linked, told[2].forgotten) == (set(), [])
+    assert Greeted(2, 1_102, False, NEWEST_KIND) in told[1].given
 
 
 def test_where_no_majority_holds_one_state_the_cluster_is_to_stop() -> None:

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from core.cluster.incarnations import Met
+from core.cluster.landmarks import LANDMARKS_MAX
 from net.peers.known_members import COPY_BYTES, MEMBERS_MAX, KnownMembers
 from sim.environment.disk import PowerLost, SimDisk
 
@@ -45,3 +46,16 @@ def test_a_full_disk_takes_notes_and_its_file_never_grows() -> None:
     assert known.met(0) is None
     assert known.met(MEMBERS_MAX) == Met(MEMBERS_MAX, MEMBERS_MAX)
     assert disk.size_bytes("/data/peers") == 2 * COPY_BYTES
+
+
+def test_notes_are_read_again_and_the_fullest_record_fits_a_copy() -> None:
+    disk = SimDisk(Random(1))
+    disk.make_directory("/d")
+    known = KnownMembers(disk, "/d")
+    known.keep_landmarks([(each, each) for each in range(LANDMARKS_MAX)])
+    known.admit(9)
+    for member in range(1, MEMBERS_MAX + 5):
+        known.meet(member, Met(member, 1), (2, 3))
+        known.mark_foreign(member, 4)
+    assert KnownMembers(disk, "/d").record == known.record
+    assert (len(disk.image("/d/peers")), known.record.admitted_at) == (2 * COPY_BYTES, 9)

@@ -1,14 +1,27 @@
 """A member that joins anew keeps its old files, whenever the power fails."""
 
 import json
+from pathlib import Path
 from random import Random
 
 import pytest
 
+from net.disk import RealDisk
 from server.configuration.clustering import Joined, KnownMember
 from server.process.recover import Directory
 from server.process.refusals import RefusedToStartError
-from server.process.rejoining import Return, come_back, leave
+from server.process.rejoining import (
+    LOST,
+    Phase,
+    Rejoin,
+    Return,
+    come_back,
+    folders_with_lost_writes,
+    leave,
+    rejoin,
+    resume,
+    whole,
+)
 from sim.environment.disk import PowerLost, SimDisk
 
 JOINED = Joined(5, 6, (KnownMember(7, "b", ("https://b:2380",)),))
@@ -80,3 +93,95 @@ def test_a_file_that_says_nothing_of_a_cluster_is_refused() -> None:
     disk = SimDisk(Random(1)).holding({"/data/join": json.dumps([1]).encode()})
     with pytest.raises(RefusedToStartError, match="the cluster to join is unknown"):
         come_back(directory(disk))
+
+
+NEW = {"state-2.db": b"new store", "peers": b"new peers", "format": b"new format", "LOCK": b""}
+SEGMENT = "0000000000000001.seg"
+
+
+def received(where: Directory) -> None:
+    """Write the files of a member that has got the cluster's data."""
+    disk, new = where.disk, where.for_rejoining()
+    paths = {f"{new.data}/{name}": data for name, data in NEW.items()}
+    for path, data in {**paths, f"{new.journal}/{SEGMENT}": b"new journal"}.items():
+        folder = path.rpartition("/")[0]
+        disk.make_directory(folder)
+        file = disk.create(path)
+        file.write(0, data)
+        file.datasync()
+        disk.sync_directory(folder)
+
+
+def ready(seed: int = 1) -> SimDisk:
+    disk = filled(seed)
+    rejoin(directory(disk), Rejoin(JOINED, 77))
+    assert resume(directory(disk)) == Rejoin(JOINED, 77, phase=Phase.RECEIVES)
+    received(directory(disk))
+    return disk
+
+
+IN_PLACE = {
+    **aside(OLD),
+    **KEPT,
+    **{f"/data/{name}": data for name, data in NEW.items() if name != "LOCK"},
+    f"/data/journal/{SEGMENT}": b"new journal",
+}
+
+
+def test_the_old_files_stay_in_place_until_the_new_ones_are_whole() -> None:
+    disk = ready()
+    assert resume(directory(disk)) == Rejoin(JOINED, 77, phase=Phase.RECEIVES)
+    assert files(disk).items() > {**OLD, **KEPT}.items()
+    whole(directory(disk), "T")
+    assert resume(directory(disk)) == Rejoin(JOINED, 77, False, Phase.MOVES_NEW, "before-join-T")
+    assert (files(disk), resume(directory(disk))) == (IN_PLACE, None)
+    assert not disk.exists("/data/rejoining")
+
+
+@pytest.mark.parametrize("survival", ["all", "none", "some"])
+def test_the_files_change_places_whenever_the_power_fails(survival: str) -> None:
+    disk = ready()
+    whole(directory(disk), "T")
+    before = disk.operations
+    resume(directory(disk))
+    for at in range(1, disk.operations - before + 1):
+        disk = ready(at)
+        whole(directory(disk), "T")
+        disk.faults.power_loss_at = disk.operations + at
+        with pytest.raises(PowerLost):
+            resume(directory(disk))
+        disk.faults.power_loss_at = None
+        disk = disk.restart(survival)  # type: ignore[arg-type]  # one of its words
+        resume(directory(disk))
+        assert {path: data for path, data in files(disk).items() if ".new" not in path} == IN_PLACE
+
+
+def test_a_second_attempt_deletes_only_the_new_files_and_remembers_lost_writes() -> None:
+    disk = filled()
+    rejoin(directory(disk), Rejoin(JOINED, 77, may_lose_writes=True))
+    resume(directory(disk))
+    received(directory(disk))
+    rejoin(directory(disk), Rejoin(JOINED, 78))
+    resume(directory(disk))
+    assert files(disk) == {**OLD, **KEPT}
+    received(directory(disk))
+    whole(directory(disk), "T")
+    resume(directory(disk))
+    assert files(disk).keys() - IN_PLACE.keys() == {f"/data/before-join-T/{LOST}"}
+
+
+def test_an_earlier_folder_of_the_same_second_is_not_overwritten() -> None:
+    disk = ready()
+    disk.make_directory("/data/before-join-T")
+    whole(directory(disk), "T")
+    found = resume(directory(disk))
+    assert found is not None
+    assert found.aside == "before-join-T+"
+
+
+def test_folders_with_lost_writes_are_found(tmp_path: Path) -> None:
+    for name in ("before-join-1", "before-join-2", "other"):
+        (tmp_path / name).mkdir()
+    for name in ("before-join-2", "other"):
+        (tmp_path / name / LOST).touch()
+    assert list(folders_with_lost_writes(RealDisk(), str(tmp_path))) == ["before-join-2"]
