@@ -26,6 +26,7 @@ from sim.planted.permitting import PERMITTING
 from sim.planted.reading import READING
 from sim.planted.replicating import REPLICATING
 from sim.planted.sharing import SHARING
+from sim.planted.stalling import STALLING
 from sim.planted.telling import TELLING
 from sim.planted.unseen import UNSEEN
 from sim.planted.watching import WATCHING
@@ -35,7 +36,7 @@ _GROUPS: Final = (
     READING, WRITING, NATIVE,
     COMPACTING, WATCHING, LEASING, CONVERGING, ORDERING, ENDURING, LIVING,
     ELECTING, REPLICATING, TELLING, AGAIN, FORGETTING, IDENTIFYING, FIELDS,
-    PERMITTING, SHARING, UNSEEN, PARTS,
+    PERMITTING, SHARING, UNSEEN, PARTS, STALLING,
 )  # fmt: skip
 
 BUGS: Final[Mapping[str, Bug]] = {
