@@ -60,6 +60,8 @@ class KnownMember:
     """k8s-dqlite's: 0 voter, 1 stand-by, 2 spare."""
     is_named: bool = False
     """Whether the log names its data directory: then it can come back with an empty one."""
+    incarnation: int = 0
+    """The number of that directory; 0 if the log names none, or if the source does not tell."""
 
 
 @attrs.frozen

@@ -351,7 +351,7 @@ class Control:
             "leader": f"{member.leader:x}",
             "term": member.term,
             "revision": member.revision,
-            "members": [listed(one) for one in member.members()],
+            "members": [_with_incarnation(one) for one in member.members()],
         }
 
     def _describe(self) -> Http1Response:
@@ -482,6 +482,11 @@ def _posted(route: Route, request: Http1Request) -> Http1Response | Http1Pending
         return route(body_of(request))
     except WrongRequestError as error:
         return fault(str(error), HTTPStatus.BAD_REQUEST)
+
+
+def _with_incarnation(member: KnownMember) -> Fields:
+    named = {"incarnation": f"{member.incarnation:x}"} if member.incarnation else {}
+    return {**listed(member), **named}
 
 
 def _known(member: pb.Member) -> KnownMember:

@@ -67,6 +67,7 @@ class MemberView:
                 member.is_learner,
                 MemberRole.STAND_BY if member.role == MemberRole.JOINING else member.role,
                 bool(member.incarnation),
+                member.incarnation,
             )
             for _, member in sorted(self._driver.node.state.members.items())
         )

@@ -20,11 +20,12 @@ from server.http.documents import Fields
 from tests.support.configured import configured
 
 MEMBERS = (
-    KnownMember(0xA1, "a", ("https://10.0.0.1:1",), ("http://10.0.0.1:2",)),
+    KnownMember(0xA1, "a", ("https://10.0.0.1:1",), ("http://10.0.0.1:2",), incarnation=0xD1),
     KnownMember(0xB2, "", ("https://10.0.0.2:1",), (), is_learner=True, role=1),
 )
 A = {
     "id": "a1",
+    "incarnation": "d1",
     "name": "a",
     "peerURLs": ["https://10.0.0.1:1"],
     "clientURLs": ["http://10.0.0.1:2"],
