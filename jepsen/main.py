@@ -1,4 +1,4 @@
-"""The command `trine jepsen`: run, matrix, check, cleanup, export.
+"""The command `trine jepsen`: run, drill, matrix, check, cleanup, export.
 
 This module has the flags, messages and exit codes. It imports the modules that do the work only
 when they are needed. Exit codes: 0 passed, 1 a guarantee was broken or left undecided, 2 the
@@ -21,6 +21,7 @@ import click
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Judgement
+    from jepsen.runs.run import RunArguments
 
 EXIT_VERDICT: Final = 1
 EXIT_HARNESS: Final = 2
@@ -48,6 +49,12 @@ _SPARE_KNOWN = click.option(
     "--spare-known",
     is_flag=True,
     help="Avoid etcd #18667, which every long run triggers before etcd 3.7.",
+)
+_SEED = click.option("--seed", type=click.IntRange(0), help="Seed of all random choices.")
+_OUT = click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Directory for history, results and pages.  [default: jepsen-runs/TIME]",
 )
 
 
@@ -91,6 +98,12 @@ def jepsen() -> None:
     default="none",
     show_default=True,
     help="Comma-separated names, all or none.",
+)
+@click.option(
+    "--beside",
+    default="none",
+    show_default=True,
+    help="Chores beside the faults: backups, rotation, defragment, users, joins; all or none.",
 )
 @click.option(
     "--fault-interval",
@@ -137,12 +150,8 @@ def jepsen() -> None:
     help="Judge serializable reads as linearizable: a control, which must fail.",
 )
 @_SPARE_KNOWN
-@click.option("--seed", type=click.IntRange(0), help="Seed of all random choices.")
-@click.option(
-    "--out",
-    type=click.Path(file_okay=False, path_type=Path),
-    help="Directory for history, results and pages.  [default: jepsen-runs/TIME]",
-)
+@_SEED
+@_OUT
 def run(
     server: str,
     members: int,
@@ -164,37 +173,73 @@ def run(
     server_flags: tuple[str, ...] = (),
     extras: tuple[str, ...] = (),
     fault_interval: int = 5,
+    beside: str = "none",
 ) -> None:
     """Run a cluster under load and faults, and check the results."""
-    from jepsen.environment.cluster import ClusterError
-    from jepsen.runs.phases import NotHealedError
-    from jepsen.runs.run import NotStartedError, RunArguments, execute_run
+    from jepsen.runs.run import RunArguments
     from jepsen.workloads.plan import Load
 
     load = Load(
         workload, members, seconds * 1000, rate, clients, watchers, extras=tuple(sorted({*extras}))
     )
-    given = seed is not None
-    seed = random.randrange(1 << 31) if seed is None else seed
-    out = out or Path("jepsen-runs") / time.strftime("%Y%m%d-%H%M%S")
-    command = shlex.join(["trine", *sys.argv[1:], *([] if given else ["--seed", str(seed)])])
+    seed, out, command = _repeatable(seed, out)
     asked = RunArguments(
         server, load, nemesis, seed, out, command, planted, upgrade_to, links, loopback, keep_data,
-        as_linear, spare_known, server_flags, fault_interval * 1000,
+        as_linear, spare_known, server_flags, fault_interval * 1000, beside,
     )  # fmt: skip
-    try:
-        with _interruptible():
-            judgement = execute_run(asked, click.echo)
-    except NotStartedError as error:
-        _refuse(str(error))
-    except (ClusterError, NotHealedError, OSError) as error:
-        click.echo(f"the harness failed: {error}\npartial results are in {out}", err=True)
-        sys.exit(EXIT_HARNESS)
-    except KeyboardInterrupt:
-        click.echo(f"interrupted; partial results are in {out}", err=True)
-        sys.exit(EXIT_HARNESS)
-    click.echo(f"{'passed' if judgement.passed else 'FAILED'}: {out / 'index.html'}")
-    _show(judgement)
+    _execute(asked)
+
+
+@jepsen.command(short_help="Repeat one fault, and report its figures.")
+@click.argument("name", type=click.Choice(["outages", "hanging-disk"]))
+@click.option("--server", default="trine", show_default=True, help="As for run, except endpoints.")
+@click.option(
+    "--count",
+    type=click.IntRange(1, 10_000),
+    help="Number of faults.  [default: 100 outages, 5 hangs]",
+)
+@click.option(
+    "--delay",
+    "delay_ms",
+    type=click.IntRange(0, 5_000),
+    default=0,
+    help="After an outage, also delay each packet by up to so many milliseconds.",
+)
+@click.option(
+    "--upgrade-to", default="", metavar="SERVER", help="A build for every other member: m0, m2, ..."
+)
+@_SEED
+@_OUT
+def drill(
+    name: str,
+    server: str,
+    count: int | None,
+    delay_ms: int,
+    upgrade_to: str,
+    seed: int | None,
+    out: Path | None,
+) -> None:
+    """Repeat one fault on a fixed schedule, check the results, and report its figures.
+
+    outages: two followers of five members are cut off for 4 s, and then lose 20 % of their packets.
+    hanging-disk: the disk of the leader of three hangs for 20 s. Both need root.
+    """
+    from jepsen.runs.drills import hanging_disk, outages
+    from jepsen.runs.run import RunArguments
+
+    if delay_ms and name != "outages":
+        _refuse("--delay is for the drill outages")
+    seed, out, command = _repeatable(seed, out)
+    planned = (
+        outages(count or 100, seed, delay_ms)
+        if name == "outages"
+        else hanging_disk(count or 5, seed)
+    )
+    asked = RunArguments(
+        server, planned.load, planned.nemesis, seed, out, command, upgrade_to=upgrade_to,
+        drill=planned,
+    )  # fmt: skip
+    _execute(asked)
 
 
 @jepsen.command()
@@ -207,7 +252,7 @@ def run(
 )
 @click.option(
     "--nemesis",
-    default="kill,pause,partition,clock,member,admin,disk,wipe,rollback,all",
+    default="kill,pause,partition,lossy,clock,member,admin,disk,hang,rot,wipe,rollback,all",
     show_default=True,
     help="Comma-separated names; each gets its own runs.",
 )
@@ -344,6 +389,40 @@ def cleanup() -> None:
         click.echo(sentence)
     if any("could not" in sentence for sentence in sentences):
         sys.exit(EXIT_HARNESS)
+
+
+def _repeatable(seed: int | None, out: Path | None) -> tuple[int, Path, str]:
+    """Return the seed and the directory of a run, and the command that repeats it."""
+    given = seed is not None
+    seed = random.randrange(1 << 31) if seed is None else seed
+    out = out or Path("jepsen-runs") / time.strftime("%Y%m%d-%H%M%S")
+    return (
+        seed,
+        out,
+        shlex.join(["trine", *sys.argv[1:], *([] if given else ["--seed", str(seed)])]),
+    )
+
+
+def _execute(asked: RunArguments) -> None:
+    """Run, and print the verdict; exit with its code unless the run passed."""
+    from jepsen.environment.cluster import ClusterError
+    from jepsen.runs.phases import NotHealedError
+    from jepsen.runs.run import NotStartedError, execute_run
+
+    out = asked.out
+    try:
+        with _interruptible():
+            judgement = execute_run(asked, click.echo)
+    except NotStartedError as error:
+        _refuse(str(error))
+    except (ClusterError, NotHealedError, OSError) as error:
+        click.echo(f"the harness failed: {error}\npartial results are in {out}", err=True)
+        sys.exit(EXIT_HARNESS)
+    except KeyboardInterrupt:
+        click.echo(f"interrupted; partial results are in {out}", err=True)
+        sys.exit(EXIT_HARNESS)
+    click.echo(f"{'passed' if judgement.passed else 'FAILED'}: {out / 'index.html'}")
+    _show(judgement)
 
 
 def _show(judgement: Judgement) -> None:

@@ -25,6 +25,12 @@ WORDS: Final = {
         "Under a fault a member recovers or refuses to start, and administrative requests succeed. "
         "No request fails with an internal error."
     ),
+    "faults/gave-up-data": "A member whose directory was not harmed keeps its data.",
+    "faults/stalled": (
+        "While the disk of one member hangs, writes and lease renewals go on through the others."
+    ),
+    "faults/lease-ended": "A lease that a client keeps renewing does not end when a disk hangs.",
+    "faults/wrong-backup": "A backup restores to the state that the cluster had at its revision.",
     "convergence/witnesses": "All members report the same changes at each revision.",
 }
 

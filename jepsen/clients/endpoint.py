@@ -14,6 +14,7 @@ from typing import Final, Protocol, cast
 
 import grpc
 
+from jepsen.clients.channels import open_channel
 from net.pb import rpc_pb2 as pb
 from sim.client_wire.words import (
     TARGETED,
@@ -101,8 +102,8 @@ class Member:
 
     def __init__(self, endpoint: str) -> None:
         self.endpoint = endpoint
-        self._calls = grpc.insecure_channel(endpoint, options=(*OPTIONS, ("trine.channel", 0)))
-        self._streams = grpc.insecure_channel(endpoint, options=(*OPTIONS, ("trine.channel", 1)))
+        self._calls = open_channel(endpoint, (*OPTIONS, ("trine.channel", 0)))
+        self._streams = open_channel(endpoint, (*OPTIONS, ("trine.channel", 1)))
         self._methods: dict[str, Unary] = {}
 
     def method(self, path: str) -> Unary:

@@ -2,7 +2,7 @@
 
 Members are numbered from 0, as in histories. The first `size` members found the cluster; the slots
 after them are spare: prepared but not started. Each method blocks until it is done and raises
-`ClusterError` if that is impossible. Only one thread at a time may call them, and not the
+`ClusterError` if that is impossible. One thread at a time may control a member, and not the
 clients'. `Cluster.lacks` says before a run what a nemesis needs and this cluster does not have.
 """
 
@@ -33,6 +33,13 @@ class Need(Enum):
     SPARE = "a spare member"
     SECOND_BUILD = "a second build of the server (--upgrade-to)"
     RETURNING = "members that notice a lost or old disk, and come back by themselves (not etcd)"
+    PACKET_QUEUES = "iptables with NFQUEUE inside the namespaces (root, and the program installed)"
+    HANGING_DISKS = "a file system within another for each member (root, loop devices, mkfs.xfs)"
+    CERTIFICATES = "members that know their clients by certificates"
+    KEYS = "members that encrypt their data (not etcd)"
+    SCHEDULED_BACKUPS = "members that take backups by themselves (not etcd)"
+    TOKENS = "members that join by token (not etcd)"
+    NEWCOMER = "a machine that joins and leaves beside the faults"
 
 
 class Links(Protocol):
@@ -55,6 +62,28 @@ class Links(Protocol):
 
     def heal(self) -> None:
         """Remove all blocks and delays."""
+        ...
+
+
+class Provisions(Protocol):
+    """What all members have for the chores of a run."""
+
+    @property
+    def provided(self) -> frozenset[Need]:
+        """Which of certificates, keys, scheduled backups and tokens they have."""
+        ...
+
+    @property
+    def backups(self) -> Path:
+        """The directory of backups."""
+        ...
+
+    def add_key(self) -> None:
+        """Put a new encryption key before the others, which begins a rotation on each member."""
+        ...
+
+    def key_flags(self) -> tuple[str, ...]:
+        """Return the flags of each command that reads data or backups."""
         ...
 
 
@@ -83,6 +112,15 @@ class Cluster(Protocol):
         """Return a sentence that says why a need is not met, or "". Callable before the start."""
         ...
 
+    @property
+    def equipment(self) -> Provisions:
+        """What the members have for the chores of this run."""
+        ...
+
+    def run_tool(self, *words: str) -> str:
+        """Run a command of Trine's first build, such as `backup verify`; return its output."""
+        ...
+
     # ---- processes
 
     def is_up(self, number: int) -> bool:
@@ -95,6 +133,10 @@ class Cluster(Protocol):
         `joining` has the names and peer URLs of all members, including this one, of the running
         cluster that has just added it (`--initial-cluster-state existing`).
         """
+        ...
+
+    def start_by_token(self, number: int, through: int) -> None:
+        """Create a token on the member `through`, and start an empty member with it."""
         ...
 
     def wait_ready(self, number: int, patience_s: float) -> bool:
@@ -134,7 +176,18 @@ class Cluster(Protocol):
         ...
 
     def wipe(self, number: int) -> None:
-        """Delete the contents of the data directory of a member that is not up."""
+        """Delete the contents of the data directory of a member that is not up.
+
+        That harms it.
+        """
+        ...
+
+    def harm(self, number: int) -> None:
+        """Announce that a member's directory is about to be changed: it may give up its data."""
+        ...
+
+    def trust(self, number: int) -> None:
+        """Announce that a member has recovered from harm: it must keep its data again."""
         ...
 
     def use_second_build(self, number: int, *, second: bool) -> None:
@@ -152,7 +205,7 @@ class Cluster(Protocol):
         ...
 
     def client_endpoint(self, number: int) -> str:
-        """Host and port at which this process reaches the member, with gRPC and without TLS."""
+        """Host and port at which this process reaches the member, for `open_channel`."""
         ...
 
     def peer_url(self, number: int) -> str:
@@ -197,6 +250,10 @@ class Cluster(Protocol):
         """
         ...
 
+    def within(self, number: int) -> AbstractContextManager[None]:
+        """Sockets that this thread makes in this context belong to the member's network."""
+        ...
+
     # ---- links, where `Need.LINKS` is met
 
     @property
@@ -221,4 +278,8 @@ class Cluster(Protocol):
 
     def disk_remount(self, number: int) -> None:
         """Unmount and remount the disk of a member that is not up; data lost before stay lost."""
+        ...
+
+    def disk_below(self, number: int) -> Path:
+        """Where the file system with the image of that disk is mounted: `Need.HANGING_DISKS`."""
         ...

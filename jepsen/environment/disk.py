@@ -5,6 +5,9 @@ call, and the loss of all data that was never synced. The last two use ext4's sh
 FS_IOC_SHUTDOWN without flushing its log): from then on every call returns EIO, and after the next
 mount only synced data are there.
 
+A disk hangs while the file system that holds its image is frozen. Such a disk has XFS, whose writes
+to the page cache go on meanwhile; on ext4 they soon wait too, and a member is as good as paused.
+
 The caller must unmount what it has made; the loop device is released with the mount.
 """
 
@@ -23,6 +26,8 @@ BALLAST, PROBE = "ballast", "probe"
 _SHUTDOWN = 0x8004587D
 """FS_IOC_SHUTDOWN, _IOR('X', 125, __u32)."""
 _NO_LOG_FLUSH = 2
+_FREEZE, _THAW = 0xC0045877, 0xC0045878
+"""FIFREEZE and FITHAW."""
 
 
 def make(image: Path, mount: Path, size_mib: int) -> None:
@@ -34,6 +39,15 @@ def make(image: Path, mount: Path, size_mib: int) -> None:
     attach(image, mount)
     with contextlib.suppress(FileNotFoundError):
         (mount / "lost+found").rmdir()
+
+
+def make_xfs(image: Path, mount: Path, size_mib: int) -> None:
+    """Make an image with XFS and mount it."""
+    with image.open("wb") as file:
+        file.truncate(size_mib * MEBIBYTE)
+    _run("mkfs.xfs", "-q", str(image))
+    mount.mkdir(parents=True, exist_ok=True)
+    _run("mount", "-o", "loop", str(image), str(mount))
 
 
 def attach(image: Path, mount: Path) -> None:
@@ -71,6 +85,26 @@ def is_shut_down(mount: Path) -> bool:
     return False
 
 
+def freeze(mount: Path) -> None:
+    """Make every write to a file system of the run wait, until `thaw`."""
+    if not os.path.ismount(mount):
+        raise ClusterError(f"{mount} is not mounted: the file system around it must not freeze")
+    try:
+        _control(mount, _FREEZE)
+    except OSError as error:
+        raise ClusterError(f"{mount} cannot be frozen: {error}") from error
+
+
+def thaw(mount: Path) -> None:
+    """Let the writes go on; does nothing unless a frozen file system is mounted there."""
+    try:
+        if os.path.ismount(mount):
+            _control(mount, _THAW)
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise ClusterError(f"{mount} cannot be thawed: {error}") from error
+
+
 def fill(mount: Path, left_bytes: int) -> None:
     """Fill the file system with one file, except for `left_bytes`."""
     ballast = mount / BALLAST
@@ -101,6 +135,19 @@ def why_no_disks() -> str:
         return "there are no loop devices"
     missing = [name for name in ("mkfs.ext4", "mount", "umount") if not _found(name)]
     return f"not installed: {', '.join(missing)}" if missing else ""
+
+
+def why_no_hanging_disks() -> str:
+    """Return a sentence that says why no disk can be made to hang here, or ""."""
+    return why_no_disks() or ("" if _found("mkfs.xfs") else "not installed: mkfs.xfs")
+
+
+def _control(mount: Path, request: int) -> None:
+    handle = os.open(mount, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        fcntl.ioctl(handle, request, 0)
+    finally:
+        os.close(handle)
 
 
 def _found(name: str) -> bool:

@@ -4,39 +4,39 @@
 links; nemeses and `jepsen.runs.phases` decide when.
 """
 
-import json
 import shutil
 import signal
 import subprocess
 import threading
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial
 from pathlib import Path
-from typing import Final, Protocol, cast
-from urllib.request import ProxyHandler, build_opener
+from typing import Final, Protocol
 
 from attrs import define, field, frozen
 
 from jepsen.clients.endpoint import Member
 from jepsen.environment import disk
 from jepsen.environment.cluster import ClusterError, Links, Need
+from jepsen.environment.custody import Custody
+from jepsen.environment.equipment import Equipment, run_tool
 from jepsen.environment.faketime import ENVIRONMENT, NO_OFFSET, library
 from jepsen.environment.network import CLIENT_PORT, PEER_PORT, Network, has_program
 from jepsen.environment.ports import free_ports
 from jepsen.environment.process import Process
 from jepsen.environment.registry import Registry
-from jepsen.environment.servers import Place, Server, environment
-from sim.histories.ops import Json
+from jepsen.environment.roles_page import Listed, read_roles
+from jepsen.environment.servers import Place, Server, Trine, environment
 
 LOOK_S: Final = 0.05
 READY_S: Final = 60.0
 """Time limit until all members answer and follow one leader."""
 RESTORED: Final = "restored"
 DISK_MIB: Final = 512
-ANSWER_S: Final = 2.0
-VOTER: Final = 0
-"""The number of the voter role in dqlite's cluster.yaml."""
+XFS_MIB: Final = 1024
+EQUIPMENT: Final = frozenset({Need.CERTIFICATES, Need.KEYS, Need.SCHEDULED_BACKUPS, Need.TOKENS})
 
 
 class Proxies(Links, Protocol):
@@ -71,13 +71,14 @@ class Machine:
     member: Member
     is_second: bool = False
     joining: tuple[tuple[str, str], ...] = ()
+    token: str = ""
 
 
 @define(eq=False)
 class Machines:
     """Implements `Cluster`, where its methods are described.
 
-    One thread at a time may call them.
+    One thread at a time may control a member.
     """
 
     size: int
@@ -93,6 +94,8 @@ class Machines:
     witnessed_rev: Callable[[], int] = lambda: 1
     """Returns the revision up to which witnesses have seen every event."""
     machines: list[Machine] = field(init=False, factory=list[Machine])
+    equipment: Equipment = field(init=False)
+    custody: Custody = field(init=False)
     _is_over: bool = False
     _starting: threading.Lock = field(factory=threading.Lock)
     """Held while a process starts, so that none starts after the end of the run."""
@@ -100,20 +103,31 @@ class Machines:
     def __attrs_post_init__(self) -> None:
         for folder in ("members", "data", "files"):
             (self.directory / folder).mkdir(parents=True, exist_ok=True)
+        provided = frozenset(need for need in self.uses & EQUIPMENT if not self.lacks(need))
+        self.equipment = Equipment(self.directory / "files", provided)
+        self.equipment.make({f"m{n}": self.network.address(n) for n in range(self.slots)})
+        self.custody = Custody(self.data_directory, self._incarnation)
         self.machines = [self._machine(number) for number in range(self.slots)]
         if self.proxies is not None:
             self.proxies.pid_of = self._last_pid
 
     def _machine(self, number: int) -> Machine:
-        name, network = f"m{number}", self.network
+        name, network, equipment = f"m{number}", self.network, self.equipment
         host = network.address(number)
-        client = f"http://{host}:{network.client_port(number)}"
+        client = f"{host}:{network.client_port(number)}"
         peer = f"http://{host}:{network.peer_port(number)}"
         advertised = peer if self.proxies is None else self.proxies.peer_url(number)
-        place = Place(name, self._data(number), client, peer, advertised)
+        place = Place(
+            name,
+            self._data(number),
+            equipment.client_url(client),
+            equipment.peer_url(peer),
+            equipment.peer_url(advertised),
+            (*equipment.serving_flags(name), *equipment.backup_flags()),
+        )
         log = self.directory / "members" / f"{name}.log"
         process = Process(name, log, self.registry)
-        return Machine(place, process, Member(client.removeprefix("http://")))
+        return Machine(place, process, Member(equipment.endpoint(client)))
 
     # ---- the cluster as a whole
 
@@ -121,41 +135,71 @@ class Machines:
         """Make the data directories, on separate file systems if a nemesis needs them."""
         for number, machine in enumerate(self.machines):
             if self._has_disks():
-                mount = self.disk_mount(number)
-                self.registry.record("mount", str(mount))
-                disk.make(self._image(number), mount, DISK_MIB)
+                self._make_disk(number)
             machine.place.data.mkdir(parents=True, exist_ok=True)
             machine.place.data.chmod(0o700)
+
+    def _make_disk(self, number: int) -> None:
+        mount, below = self.disk_mount(number), self.disk_below(number)
+        if self._can_hang():
+            self.registry.record("freeze", str(below))
+            self.registry.record("mount", str(below))
+            disk.make(self.directory / "files" / f"{below.name}.img", below, 2 * XFS_MIB)
+        self.registry.record("mount", str(mount))
+        if Need.DISKS in self.uses:  # Its faults are those of ext4.
+            disk.make(self._image(number), mount, DISK_MIB)
+        else:
+            disk.make_xfs(self._image(number), mount, XFS_MIB)
 
     def form(self) -> None:
         """Start all founding members and wait until they follow one leader.
 
         Raises ClusterError, with the end of the log of a member that does not answer.
         """
+        if Need.TOKENS in self.equipment.provided:
+            self._grow_by_tokens()
         for number in range(self.size):
             self.start(number)
+        self._wait_until(self.leads, self.size)
+
+    def _grow_by_tokens(self) -> None:
+        first = self.machines[0].place
+        own = (f"--name={first.name}", f"--address={self.address(0)}", f"--data-dir={first.data}")
+        self.run_tool("certs", "init", *own, *self.equipment.key_flags())
+        self.start(0)
+        self._wait_until(lambda: self._leader_of(0) != 0, 1)
+        for number in range(1, self.size):
+            self.start_by_token(number, 0)
+            self._wait_until(partial(self.votes, number), number + 1)
+
+    def _wait_until(self, holds: Callable[[], bool], started: int) -> None:
+        """Wait while the cluster forms, of which so many members were started."""
         until = time.monotonic() + READY_S
-        while not self.leads():
-            for number in range(self.size):
+        while not holds():
+            for number in range(started):
                 if not self.is_up(number):
                     raise ClusterError(f"{self.name(number)} ended:\n{self._end_of_log(number)}")
             if time.monotonic() > until:
-                silent = [n for n in range(self.size) if self.machines[n].member.status() is None]
+                silent = [n for n in range(started) if self.machines[n].member.status() is None]
                 tail = self._end_of_log(silent[0] if silent else 0)
                 raise ClusterError(f"no leader after {READY_S:.0f} s:\n{tail}")
             time.sleep(LOOK_S)
 
     def leads(self) -> bool:
         """Whether all founding members answer and follow the same leader."""
-        reported = [self.machines[number].member.status() for number in range(self.size)]
-        leaders = {0 if each is None else each.leader for each in reported}
+        leaders = {self._leader_of(number) for number in range(self.size)}
         return len(leaders) == 1 and 0 not in leaders
+
+    def _leader_of(self, number: int) -> int:
+        reported = self.machines[number].member.status()
+        return 0 if reported is None else reported.leader
 
     def close(self) -> None:
         """Kill all processes and close all connections."""
         with self._starting:
             self._is_over = True
-        for machine in self.machines:
+        for number, machine in enumerate(self.machines):
+            disk.thaw(self.disk_below(number))
             machine.process.kill()
             machine.member.close()
         if self.proxies is not None:
@@ -163,10 +207,14 @@ class Machines:
         if self._has_disks():
             for number in range(self.slots):
                 disk.unmount(self.disk_mount(number))
+                disk.unmount(self.disk_below(number))
+
+    def run_tool(self, *words: str) -> str:
+        return run_tool(self.builds.first, *words)
 
     def lacks(self, need: Need) -> str:
         match need:
-            case Need.PROCESSES:
+            case Need.PROCESSES | Need.CERTIFICATES | Need.NEWCOMER:
                 return ""
             case Need.NAMESPACES:
                 return "" if self.network.has_namespaces else "there are none in this run"
@@ -188,7 +236,17 @@ class Machines:
                 return "" if self.builds.second is not None else "--upgrade-to was not given"
             case Need.RETURNING:
                 first = self.builds.first
+                if Need.TOKENS in self.uses and not self.lacks(Need.TOKENS):
+                    return "a member with an empty disk needs a new token"
                 return "" if first.returns else f"{first.label} leaves that to its operator"
+            case Need.PACKET_QUEUES:
+                rule = ("FORWARD", "-w", "-t", "mangle", "-j", "NFQUEUE", "--queue-bypass")
+                return self._tried("iptables", "-A", *rule) or self._tried("iptables", "-D", *rule)
+            case Need.HANGING_DISKS:
+                return disk.why_no_hanging_disks()
+            case Need.KEYS | Need.SCHEDULED_BACKUPS | Need.TOKENS:
+                first = self.builds.first
+                return "" if isinstance(first, Trine) else f"{first.label} cannot"
 
     def _lacks_tbf(self) -> str:
         device = self.network.device(0)
@@ -224,7 +282,14 @@ class Machines:
             machine.place, machine.joining or founders, joins=bool(machine.joining)
         )
         command = [*self.network.entering(number), *command]
+        command += [f"--join={machine.token}"] if machine.token else []
         self._start(machine.process, command, build.directory, self._clock(number))
+
+    def start_by_token(self, number: int, through: int) -> None:
+        asked = f"--data-dir={self.data_directory(through)}"
+        token = self.run_tool("token", "create", self.name(number), asked)
+        self.machines[number].token = token.strip()
+        self.start(number)
 
     def _start(
         self, process: Process, command: Sequence[str], directory: Path, more: Mapping[str, str]
@@ -278,11 +343,25 @@ class Machines:
 
     def wipe(self, number: int) -> None:
         assert not self.is_up(number), "only the data of a member that is down are deleted"
+        self.harm(number)
         for path in self.data_directory(number).iterdir():
             if path.is_dir() and not path.is_symlink():
                 shutil.rmtree(path)
             else:
                 path.unlink()
+
+    def harm(self, number: int) -> None:
+        self.custody.harm(number)
+
+    def trust(self, number: int) -> None:
+        self.custody.trust(number)
+
+    def _incarnation(self, number: int) -> str:
+        """Return the incarnation that most members name for one; "" if none does."""
+        pages = (self._roles(each) for each in range(self.size) if self.is_up(each))
+        url = self.peer_url(number)
+        named = [page[url].incarnation for page in pages if url in page and page[url].incarnation]
+        return max(named, key=named.count, default="")
 
     def use_second_build(self, number: int, *, second: bool) -> None:
         assert self.builds.second is not None or not second, "there is no second build"
@@ -303,27 +382,34 @@ class Machines:
         return self.machines[number].place.advertised_peer_url
 
     def votes(self, number: int) -> bool:
+        if not self._build(self.machines[number]).roles_page:
+            return True
+        listed = self._roles(number).get(self.peer_url(number))
+        return listed is not None and listed.votes
+
+    def _roles(self, number: int) -> Mapping[str, Listed]:
         machine = self.machines[number]
         page = self._build(machine).roles_page
-        return not page or _votes(f"{machine.place.peer_url}{page}", self.peer_url(number))
+        return read_roles(machine.place, page) if page else {}
 
     @contextmanager
     def restored(self, snapshot: Path) -> Generator[str]:
         """The restored cluster runs in the clients' namespace, not in a member's."""
         data = self.directory / "data" / RESTORED
         shutil.rmtree(data, ignore_errors=True)
-        client, peer = self._spare_urls()
-        place = Place(RESTORED, data, client, peer, peer)
-        build = self.builds.first
-        made = subprocess.run(
-            build.restoring(snapshot, place), cwd=build.directory, capture_output=True, check=False
-        )
+        client, peer = self._spare_addresses()
+        build, equipment = self.builds.first, self.equipment
+        # Each member's certificate is valid for the loopback address too.
+        flags = equipment.serving_flags(self.name(0))
+        place = Place(RESTORED, data, equipment.client_url(client), peer, peer, flags)
+        restoring = [*build.restoring(snapshot, place), *equipment.key_flags()]
+        made = subprocess.run(restoring, cwd=build.directory, capture_output=True, check=False)
         if made.returncode:
             raise ClusterError(f"{snapshot} is not restored: {made.stderr.decode().strip()}")
         process = Process(RESTORED, self.directory / "members" / f"{RESTORED}.log", self.registry)
         command = build.command(place, [(RESTORED, peer)], joins=False)
         self._start(process, command, build.directory, {})
-        member = Member(client.removeprefix("http://"))
+        member = Member(equipment.endpoint(client))
         try:
             _wait_alone(member, process)
             yield member.endpoint
@@ -353,6 +439,9 @@ class Machines:
             raise ClusterError(f"{' '.join(command)}: {(done.stderr or done.stdout).strip()}")
         return done.stdout
 
+    def within(self, number: int) -> AbstractContextManager[None]:
+        return self.network.within(number)
+
     @property
     def links(self) -> Links:
         assert self.proxies is not None, "these links do not go through a proxy"
@@ -371,11 +460,18 @@ class Machines:
         disk.unmount(mount)
         disk.attach(self._image(number), mount)
 
+    def disk_below(self, number: int) -> Path:
+        return self.directory / "disks" / f"below-m{number}"
+
     def _has_disks(self) -> bool:
-        return Need.DISKS in self.uses and not disk.why_no_disks()
+        return self._can_hang() or (Need.DISKS in self.uses and not disk.why_no_disks())
+
+    def _can_hang(self) -> bool:
+        return Need.HANGING_DISKS in self.uses and not disk.why_no_hanging_disks()
 
     def _image(self, number: int) -> Path:
-        return self.directory / "files" / f"m{number}.img"
+        folder = self.disk_below(number) if self._can_hang() else self.directory / "files"
+        return folder / f"m{number}.img"
 
     def _data(self, number: int) -> Path:
         if self._has_disks():
@@ -398,32 +494,17 @@ class Machines:
         second = self.builds.second
         return second if machine.is_second and second is not None else self.builds.first
 
-    def _spare_urls(self) -> tuple[str, str]:
+    def _spare_addresses(self) -> tuple[str, str]:
+        """Return an endpoint for clients and a peer URL, which no member uses."""
         if self.network.has_namespaces:
-            return f"http://127.0.0.1:{CLIENT_PORT}", f"http://127.0.0.1:{PEER_PORT}"
+            return f"127.0.0.1:{CLIENT_PORT}", f"http://127.0.0.1:{PEER_PORT}"
         client, peer = free_ports(2)
-        return f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
+        return f"127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
 
     def _end_of_log(self, number: int) -> str:
         with suppress(OSError):
             return self.log_text(number)[-2000:]
         return "no log"
-
-
-def _votes(page: str, peer_url: str) -> bool:
-    """Whether a page lists the member at this peer URL as a voter; False if it cannot be read."""
-    try:
-        # The run has a network of its own, which no HTTP proxy can reach.
-        with build_opener(ProxyHandler({})).open(page, timeout=ANSWER_S) as answer:
-            members = cast("dict[str, list[dict[str, Json]]]", json.load(answer))
-    except (OSError, ValueError):
-        return False
-    return any(each["role"] == VOTER and peer_url in _urls(each) for each in members["members"])
-
-
-def _urls(member: dict[str, Json]) -> Sequence[Json]:
-    urls = member["peerURLs"]
-    return urls if isinstance(urls, list) else ()
 
 
 def _wait_alone(member: Member, process: Process) -> None:

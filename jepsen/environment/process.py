@@ -7,6 +7,7 @@ run's registry, so that a later run can end the processes of one that was killed
 import contextlib
 import os
 import subprocess
+import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from signal import SIGCONT, SIGKILL, SIGTERM, Signals
@@ -19,7 +20,7 @@ STOP_S: Final = 20.0
 
 
 class Process:
-    """A program that is running or not. Not thread-safe, except for `last_pid`."""
+    """A program that is running or not. One thread at a time controls it; any may ask."""
 
     def __init__(self, name: str, log: Path, registry: Registry) -> None:
         self.name = name
@@ -32,18 +33,20 @@ class Process:
         self._registry = registry
         self._process: subprocess.Popen[bytes] | None = None
         self._ended: int | None = None
+        self._lock = threading.Lock()
 
     @property
     def pid(self) -> int:
         """The process id. The process must be up."""
-        assert self._process is not None, f"{self.name} is not up"
-        return self._process.pid
+        assert self.last_pid is not None, f"{self.name} was never started"
+        return self.last_pid
 
     def is_up(self) -> bool:
         """Whether the process exists, paused or not."""
-        if self._process is not None and (code := self._process.poll()) is not None:
-            self._process, self._ended = None, code
-        return self._process is not None
+        with self._lock:
+            if self._process is not None and (code := self._process.poll()) is not None:
+                self._process, self._ended = None, code
+            return self._process is not None
 
     def exit_code(self) -> int | None:
         """The exit code, if the process has ended by itself since its last start; else None."""
@@ -58,13 +61,13 @@ class Process:
         self._ended = None
         with self.log.open("ab") as log:
             try:
-                self._process = subprocess.Popen(
+                process = subprocess.Popen(
                     command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=directory,
                     env=environment,
                 )  # fmt: skip
             except OSError as error:
                 raise ClusterError(f"{self.name}: {command[0]} cannot be run: {error}") from error
-        self.last_pid = self._process.pid
+        self.last_pid, self._process = process.pid, process
         self._registry.record("process", str(self.last_pid))
 
     def stop(self) -> int:
@@ -84,8 +87,10 @@ class Process:
     def _end(self, how: Signals) -> int:
         if not self.is_up():
             return 0
-        process, self._process = self._process, None
-        assert process is not None, "it is up"
+        with self._lock:
+            process, self._process = self._process, None
+        if process is None:
+            return 0
         process.send_signal(how)
         if how != SIGKILL:
             # A paused process handles SIGTERM only after SIGCONT.

@@ -16,8 +16,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, cast
 
-KINDS: Final = ("process", "mount", "namespace")
-"""In order of removal, so that mounts are no longer in use and namespaces are empty."""
+from jepsen.environment.cluster import ClusterError
+from jepsen.environment.disk import thaw
+
+KINDS: Final = ("freeze", "process", "mount", "namespace")
+"""In order of removal, so that processes can end, mounts are unused and namespaces are empty."""
 ENDED_S: Final = 5.0
 
 
@@ -98,12 +101,22 @@ def remove_recorded(path: Path) -> list[str]:
 
 def _remove(kind: str, name: str, began: str) -> str:
     match kind:
+        case "freeze":
+            return _thaw(Path(name))
         case "process":
             return end(int(name), began)
         case "mount":
             return _run("umount", name) if os.path.ismount(name) else ""
         case _:
             return _remove_namespace(name) if Path("/run/netns", name).exists() else ""
+
+
+def _thaw(mount: Path) -> str:
+    try:
+        thaw(mount)
+    except ClusterError as error:
+        return str(error)
+    return ""
 
 
 def _remove_namespace(name: str) -> str:

@@ -1,7 +1,7 @@
 """The servers that can be tested: command lines that start a member, and its flags.
 
-This module only makes command lines and starts no member. Members use http without TLS, on their
-run's own addresses.
+This module only makes command lines and starts no member. Members listen on their run's own
+addresses.
 
     trine             this build, by the Python that runs this
     trine:CHECKOUT    another checkout, by its own .venv where it has one
@@ -37,6 +37,13 @@ class Place:
     peer_url: str
     """The URL on which it listens for peers; it may advertise a proxy's instead."""
     advertised_peer_url: str
+    flags: tuple[str, ...] = ()
+    """Further flags of this member."""
+
+    @property
+    def has_tokens(self) -> bool:
+        """Whether its cluster is one that members join by token: only those have TLS for peers."""
+        return self.peer_url.startswith("https:")
 
 
 class Server(Protocol):
@@ -213,13 +220,19 @@ def _program(path: str) -> Path:
 
 
 def _flags(place: Place, cluster: Sequence[tuple[str, str]], *, joins: bool) -> list[str]:
-    return [
+    own = [
         f"--name={place.name}",
         f"--data-dir={place.data}",
         f"--listen-client-urls={place.client_url}",
         f"--advertise-client-urls={place.client_url}",
         f"--listen-peer-urls={place.peer_url}",
         f"--initial-advertise-peer-urls={place.advertised_peer_url}",
+        *place.flags,
+    ]
+    if place.has_tokens:
+        return own
+    return [
+        *own,
         f"--initial-cluster={','.join(f'{name}={url}' for name, url in cluster)}",
         f"--initial-cluster-state={'existing' if joins else 'new'}",
         "--initial-cluster-token=trine-jepsen",

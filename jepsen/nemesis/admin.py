@@ -20,8 +20,8 @@ from jepsen.nemesis.admin_requests import (
     leader,
     member_id,
     move_leader,
+    revision_of,
     save_snapshot,
-    status,
     wait_until,
 )
 from jepsen.nemesis.fault import (
@@ -137,9 +137,9 @@ def _move_leader(cluster: Cluster, chance: Random) -> str:
 def _snapshot(cluster: Cluster, number: int) -> str:
     path = cluster.directory / f"snapshot-of-{number}.db"
     endpoint = cluster.client_endpoint(number)
-    first = _revision(endpoint)
+    first = revision_of(endpoint)
     save_snapshot(endpoint, path)
-    last = _revision(endpoint)
+    last = revision_of(endpoint)
     size_bytes = path.stat().st_size
     held = _restored(cluster, path)
     forgotten = 0
@@ -167,10 +167,3 @@ def _restored(cluster: Cluster, path: Path) -> dict[bytes, tuple[bytes, int]]:
             return contents(endpoint)
     finally:
         path.unlink()
-
-
-def _revision(endpoint: str) -> int:
-    answer = status(endpoint, 5.0)
-    if answer is None:
-        raise ClusterError(f"{endpoint} does not report its revision")
-    return answer.header.revision

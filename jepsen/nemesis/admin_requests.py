@@ -12,6 +12,7 @@ from typing import Protocol, TypeVar, cast
 import grpc
 from google.protobuf.message import Message
 
+from jepsen.clients.channels import open_channel
 from jepsen.clients.endpoint import OPTIONS
 from jepsen.environment.cluster import Cluster, ClusterError
 from net.pb import rpc_pb2 as pb
@@ -36,7 +37,9 @@ class Connection(Protocol):
 class Calling(Protocol):
     """A unary method."""
 
-    def __call__(self, asked: bytes, /, *, timeout: float) -> bytes: ...
+    def __call__(
+        self, asked: bytes, /, *, timeout: float, metadata: tuple[tuple[str, str], ...]
+    ) -> bytes: ...
 
 
 class Streaming(Protocol):
@@ -46,13 +49,19 @@ class Streaming(Protocol):
 
 
 def ask(
-    endpoint: str, path: str, request: Message, kind: type[Answer], patience_s: float = ANSWER_S
+    endpoint: str,
+    path: str,
+    request: Message,
+    kind: type[Answer],
+    patience_s: float = ANSWER_S,
+    token: str = "",
 ) -> Answer:
-    """Send one request and return the answer. Raises ClusterError."""
-    with grpc.insecure_channel(endpoint, OPTIONS) as channel:
+    """Send one request, with a user's token if given; return the answer. Raises ClusterError."""
+    metadata = (("token", token),) if token else ()
+    with open_channel(endpoint, OPTIONS) as channel:
         call = cast(Connection, channel).unary_unary(path)
         try:
-            answer = call(request.SerializeToString(), timeout=patience_s)
+            answer = call(request.SerializeToString(), timeout=patience_s, metadata=metadata)
         except grpc.RpcError as error:
             raise ClusterError(f"{path} on {endpoint}: {_words(error)}") from error
     return kind.FromString(answer)
@@ -66,6 +75,14 @@ def status(endpoint: str, patience_s: float = STATUS_S) -> pb.StatusResponse | N
         )
     except ClusterError:
         return None
+
+
+def revision_of(endpoint: str) -> int:
+    """Return a member's revision. Raises ClusterError."""
+    answer = status(endpoint, ANSWER_S)
+    if answer is None:
+        raise ClusterError(f"{endpoint} does not report its revision")
+    return answer.header.revision
 
 
 def statuses(cluster: Cluster) -> dict[int, pb.StatusResponse]:
@@ -206,7 +223,7 @@ def contents(endpoint: str, revision: int = 0) -> dict[bytes, tuple[bytes, int]]
 
 def save_snapshot(endpoint: str, path: Path) -> None:
     """Write a member's snapshot to a file."""
-    with grpc.insecure_channel(endpoint, OPTIONS) as channel, path.open("wb") as file:
+    with open_channel(endpoint, OPTIONS) as channel, path.open("wb") as file:
         call = cast(Connection, channel).unary_stream(f"{MAINTENANCE}Snapshot")
         try:
             for piece in call(pb.SnapshotRequest().SerializeToString(), timeout=SNAPSHOT_S):

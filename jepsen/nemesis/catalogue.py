@@ -13,9 +13,12 @@ from jepsen.nemesis.clock import Clock
 from jepsen.nemesis.corrupt import Corrupt
 from jepsen.nemesis.disk import Disk
 from jepsen.nemesis.fault import Nemesis, Options, PlannedFault
+from jepsen.nemesis.hang import Hang
+from jepsen.nemesis.lossy import Lossy
 from jepsen.nemesis.member import Member
 from jepsen.nemesis.partition import Loss, Partition
 from jepsen.nemesis.process import Kill, Pause
+from jepsen.nemesis.rot import Rot
 from jepsen.nemesis.traffic import Delay, Rate
 from jepsen.nemesis.upgrade import Upgrade
 from jepsen.nemesis.wipe import Rollback, Wipe
@@ -27,11 +30,14 @@ NEMESES: dict[str, Nemesis] = {
         Pause(),
         Partition(),
         Loss(),
+        Lossy(),
         Rate(),
         Delay(),
         Clock(),
         Disk(),
+        Hang(),
         Corrupt(),
+        Rot(),
         Wipe(),
         Rollback(),
         Member(),

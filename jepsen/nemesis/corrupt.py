@@ -54,14 +54,15 @@ class Corrupt:
         """Kill the member and damage its file; at the end start it and check the result."""
         (number,) = choose_members(fault.word("who"), cluster, fault.chance)
         cluster.kill(number)
-        path = _file(cluster.data_directory(number), fault.word("part"), fault.chance)
+        path = file_of(cluster.data_directory(number), fault.word("part"), fault.chance)
         if path is None:
             cluster.start(number)
             raise NotApplicableError(f"it has no {fault.word('part')}")
+        cluster.harm(number)
         damage = flip_bit if fault.do == "flip" else truncate
         where = damage(path, fault.chance)
         what = f"{fault.do} {path.name} at {where} of {path.stat().st_size}"
-        return InjectedFault((number,), what, partial(_restart_and_check, cluster, number, what))
+        return InjectedFault((number,), what, partial(restart_and_check, cluster, number, what))
 
     def heal(self, cluster: Cluster) -> None:
         """Start all members, and add those that were removed."""
@@ -103,13 +104,14 @@ def used_bytes(path: Path) -> int:
     return 0
 
 
-def _file(directory: Path, part: str, chance: Random) -> Path | None:
+def file_of(directory: Path, part: str, chance: Random) -> Path | None:
+    """Choose a file of one of the `PARTS` that is not empty; None if there is none."""
     found = [path for pattern in PARTS[part] for path in sorted(directory.glob(pattern))]
     full = [path for path in found if path.is_file() and used_bytes(path)]
     return chance.choice(full) if full else None
 
 
-def _restart_and_check(cluster: Cluster, number: int, what: str) -> str:
+def restart_and_check(cluster: Cluster, number: int, what: str) -> str:
     """Start the damaged member; return what it did. Raises FindingError if that is incorrect.
 
     The cluster is healthy again in both cases.
@@ -131,6 +133,7 @@ def _restart_and_check(cluster: Cluster, number: int, what: str) -> str:
     if differs:
         replace_member(cluster, number)
         raise FindingError(f"{what}: m{number} serves data that the others do not have: {differs}")
+    cluster.trust(number)
     return "it came back with the same data as the others"
 
 

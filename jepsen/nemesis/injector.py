@@ -26,7 +26,6 @@ from jepsen.nemesis.fault import (
 
 SETTLE_S = 30.0
 LATE_MS = 2000
-"""How much later than planned the last fault may end."""
 T = TypeVar("T")
 
 ReportFault = Callable[[str, tuple[int, ...], bool, str], None]
@@ -69,6 +68,8 @@ class FaultInjector:
     skipped: dict[str, int] = field(factory=dict[str, int])
     """Skipped faults: impossible at that time, too late, or the cluster did not become healthy."""
     nemeses: dict[str, Nemesis] = field(factory=lambda: dict(NEMESES))
+    late_ms: int = field(default=LATE_MS, kw_only=True)
+    """How much later than planned the last fault may end."""
     _active: list[ActiveFault] = field(factory=list[ActiveFault])
     _over: threading.Event = field(factory=threading.Event)
     _thread: threading.Thread | None = None
@@ -107,7 +108,7 @@ class FaultInjector:
             if self._over.wait(max(0, fault.at_ms - self.now_ms()) / 1000):
                 break
             self._inject(fault, limit_ms)
-        self._undo(before_ms=limit_ms + LATE_MS + 1)
+        self._undo(before_ms=limit_ms + self.late_ms + 1)
         for name in dict.fromkeys(fault.nemesis for fault in self.faults):
             self._attempt(f"{name}, healing", partial(self._heal, name))
 
@@ -120,14 +121,16 @@ class FaultInjector:
 
     def _inject(self, fault: PlannedFault, limit_ms: int) -> None:
         name = f"{fault.nemesis} {fault.do}"
-        # A fault that had to be alone, and began late, ends now.
-        for each in [one for one in self._active if self.nemeses[one.fault.nemesis].is_alone]:
-            self._end(each)
+        # A fault that began late ends now, if it had to be alone or is of the same nemesis.
+        for each in list(self._active):
+            is_overdue = each.fault.nemesis == fault.nemesis and each.fault.until_ms <= fault.at_ms
+            if is_overdue or self.nemeses[each.fault.nemesis].is_alone:
+                self._end(each)
         if self.nemeses[fault.nemesis].is_alone and not self._is_healthy():
             self._skip(name)
             return
         until_ms = self.now_ms() + fault.until_ms - fault.at_ms
-        if until_ms > limit_ms + LATE_MS:
+        if until_ms > limit_ms + self.late_ms:
             self._skip(name)
             return
         begin = partial(self.nemeses[fault.nemesis].begin, fault, self.cluster)

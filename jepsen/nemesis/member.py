@@ -65,9 +65,9 @@ class Member:
         return InjectedFault((number,), detail, partial(_come_back, cluster, number, learner))
 
     def heal(self, cluster: Cluster) -> None:
-        """Restore the original membership: all founding members and no other."""
+        """Restore the original membership: all founding members, and not the spare one."""
         urls = {url for _, _, url in members(cluster.client_endpoint(_other(cluster, -1)))}
-        for number in range(cluster.slots):
+        for number in range(min(cluster.slots, cluster.size + 1)):
             is_member = cluster.peer_url(number) in urls
             if number < cluster.size and not is_member:
                 add_member(cluster, number, learner=False)
@@ -78,6 +78,7 @@ class Member:
 def remove_member(cluster: Cluster, number: int) -> None:
     """Remove a member, end its process and delete its data."""
     asked = cluster.client_endpoint(_other(cluster, number))
+    cluster.harm(number)
     identity = retry(partial(member_id, asked, cluster.peer_url(number)), CHANGE_S)
     if identity is not None:
         retry(partial(_remove, asked, identity), CHANGE_S)
@@ -88,7 +89,20 @@ def remove_member(cluster: Cluster, number: int) -> None:
 
 
 def add_member(cluster: Cluster, number: int, *, learner: bool) -> None:
-    """Add a member with an empty directory, start it, and wait until it votes."""
+    """Add a member with an empty directory, start it, and wait until it votes.
+
+    In a cluster with tokens it joins by one, and gets its vote by itself.
+    """
+    if Need.TOKENS in cluster.equipment.provided:
+        retry(lambda: cluster.start_by_token(number, _other(cluster, number)), CHANGE_S)
+    else:
+        _add_and_start(cluster, number, learner=learner)
+    if not wait_until(partial(_votes, cluster, number), JOINED_S):
+        raise ClusterError(f"m{number} was added and does not catch up")
+    cluster.trust(number)
+
+
+def _add_and_start(cluster: Cluster, number: int, *, learner: bool) -> None:
     asked, url = cluster.client_endpoint(_other(cluster, number)), cluster.peer_url(number)
     identity = retry(partial(_add, asked, url, learner), CHANGE_S)
     names = {cluster.peer_url(each): cluster.name(each) for each in range(cluster.slots)}
@@ -97,8 +111,6 @@ def add_member(cluster: Cluster, number: int, *, learner: bool) -> None:
         raise ClusterError(f"m{number} was added and does not answer")
     if learner:
         retry(partial(member_promote, asked, identity), JOINED_S)
-    if not wait_until(partial(_votes, cluster, number), JOINED_S):
-        raise ClusterError(f"m{number} was added and does not catch up")
 
 
 def replace_member(cluster: Cluster, number: int) -> None:
@@ -110,7 +122,7 @@ def replace_member(cluster: Cluster, number: int) -> None:
 def _other(cluster: Cluster, number: int) -> int:
     """Return the leader or another member that answers, but not `number`. Raises ClusterError."""
     leads = leader(cluster)
-    if leads is not None and leads != number:
+    if leads is not None and leads != number and leads < cluster.size:
         return leads
     others = [each for each in statuses(cluster) if each != number]
     if not others:

@@ -11,25 +11,28 @@ from jepsen.environment.cluster import Cluster
 from jepsen.nemesis.admin_requests import leader
 from jepsen.nemesis.fault import NotApplicableError
 
-TARGETS = ("leader", "follower", "one", "minority", "majority", "all")
+TARGETS = ("leader", "follower", "followers", "one", "minority", "majority", "all")
 
 
 def choose_members(who: str, cluster: Cluster, chance: Random) -> tuple[int, ...]:
     """Return members for one of the words of `TARGETS`, ascending.
 
-    Raises IdleError if there are none.
+    "followers" are the largest minority without the leader. Raises NotApplicableError if there are
+    none.
     """
     up = [number for number in range(cluster.size) if cluster.is_up(number)]
+    minority = max(1, (cluster.size - 1) // 2)
     match who:
         case "leader":
             found = _leading(cluster)
-        case "follower":
+        case "follower" | "followers":
             leads = leader(cluster)
-            found = _some([number for number in up if number != leads], 1, chance)
+            count = 1 if who == "follower" else minority
+            found = _some([number for number in up if number != leads], count, chance)
         case "one":
             found = _some(up, 1, chance)
         case "minority":
-            found = _some(up, max(1, (cluster.size - 1) // 2), chance)
+            found = _some(up, minority, chance)
         case "majority":
             found = _some(up, cluster.size // 2 + 1, chance)
         case "all":

@@ -131,6 +131,7 @@ class DataLoss:
                 f"m{number} lost its data, and not all members voted {RECOVERY_S:.0f} s after its "
                 f"start; {self._replaced()}"
             )
+        cluster.trust(number)
         if is_led:
             raise FindingError(
                 f"m{number}, which had lost its data, and {lagging}, which lagged behind, "

@@ -21,23 +21,31 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
+from jepsen.checkers.finding import Finding
+from jepsen.checkers.owners import CLUSTER
 from jepsen.checkers.verdict import Judgement, judge
+from jepsen.chores.routine import Routine, chores_named, usable_chores, uses_of
 from jepsen.clients.endpoint import Member
 from jepsen.clients.status_polls import StatusPolls
-from jepsen.environment.cluster import Need
+from jepsen.environment.cluster import ClusterError, Need
 from jepsen.environment.link_proxy import LinkProxy
 from jepsen.environment.machines import Builds, Machines, Proxies
 from jepsen.environment.network import Loopback, Namespaces, Network, why_no_namespaces
 from jepsen.environment.registry import Registry, clean_up_ended_runs
 from jepsen.environment.servers import Endpoints, ServerError, server_of
-from jepsen.nemesis.fault import EVERY_MS
+from jepsen.nemesis.admin import rolling_restart
+from jepsen.nemesis.admin_requests import is_settled, wait_until
+from jepsen.nemesis.fault import EVERY_MS, FindingError
+from jepsen.nemesis.injector import SETTLE_S, FaultInjector
 from jepsen.nemesis.selection import MissingNeedError, RunNemeses, SelectedNemeses, select_nemeses
 from jepsen.report.logs import internal_errors
 from jepsen.report.page import write_page
+from jepsen.runs.drills import MARGIN_MS, Drill
 from jepsen.runs.phases import BOUNDS, Say, Trial
 from jepsen.workloads.catalogue import named
 from jepsen.workloads.known_faults import AVOIDED
 from jepsen.workloads.plan import Load, make_plan
+from sim.histories.history import History
 from sim.histories.history_file import write_history
 from sim.histories.ops import Json
 
@@ -73,6 +81,10 @@ class RunArguments:
     spares_known: bool = False
     server_flags: tuple[str, ...] = ()
     fault_interval_ms: int = EVERY_MS
+    beside: str = "none"
+    """The chores."""
+    drill: Drill | None = None
+    """Its faults replace those of the seed. With `upgrade_to`, every other member runs that."""
 
 
 def execute_run(asked: RunArguments, say: Say) -> Judgement:
@@ -82,6 +94,7 @@ def execute_run(asked: RunArguments, say: Say) -> Judgement:
         second = server_of(asked.upgrade_to, flags=asked.server_flags) if asked.upgrade_to else None
         named(asked.load.workload)
         nemeses = select_nemeses(asked.nemesis)
+        chores = chores_named(asked.beside)
     except ValueError as error:
         raise NotStartedError(str(error)) from error
     _prepare(asked.out)
@@ -91,6 +104,8 @@ def execute_run(asked: RunArguments, say: Say) -> Judgement:
     if isinstance(server, Endpoints):
         if nemeses.names:
             raise NotStartedError("members that run already get no faults: give --nemesis none")
+        if chores:
+            raise NotStartedError("members that run already get no chores: give --beside none")
         load = evolve(asked.load, members=len(server.endpoints))
         return _Run(evolve(asked, load=load), say).on_endpoints(server)
     if isinstance(second, Endpoints):
@@ -108,11 +123,14 @@ class _Run:
     version: str = ""
     notes: list[str] = field(factory=list[str])
     nemeses: RunNemeses | None = None
+    routine: Routine | None = None
 
     def on_machines(self, builds: Builds, nemeses: SelectedNemeses) -> Judgement:
         """Run against members that this run starts."""
         size = self.asked.load.members
-        slots = size + (Need.SPARE in nemeses.needs)
+        uses = nemeses.needs | uses_of(chores_named(self.asked.beside))
+        # The newcomer is the last machine, and never the spare one.
+        slots = size + (2 if Need.NEWCOMER in uses else Need.SPARE in uses)
         registry = Registry(token_hex(3))
         try:
             network = self._network(registry, slots)
@@ -121,9 +139,7 @@ class _Run:
             network.enter()
             proxies = self._proxies(network, slots, nemeses)
             out = self.asked.out.absolute()
-            machines = Machines(
-                size, slots, out, builds, network, registry, nemeses.needs, proxies
-            )  # fmt: skip
+            machines = Machines(size, slots, out, builds, network, registry, uses, proxies)
             try:
                 judgement = self._on(machines, nemeses)
             finally:
@@ -153,22 +169,47 @@ class _Run:
     def _on(self, machines: Machines, nemeses: SelectedNemeses) -> Judgement:
         builds, load = machines.builds, self.asked.load
         usable, sentences = nemeses.usable(machines)
-        for sentence in sentences:
+        chores, left_out = usable_chores(self.asked.beside, machines)
+        for sentence in (*sentences, *left_out):
             self._note(sentence)
         run = f"run {machines.registry.run}, seed {self.asked.seed}"
         self.say(f"{load.members} members of {builds.first.label}, {self.version}; {run}")
         machines.lay_out()
-        machines.form()
+        self._form(machines)
+        for chore in chores:
+            chore.prepare(machines)
         endpoints = [machines.client_endpoint(number) for number in range(machines.size)]
         trial = self._trial(endpoints, builds.first.label, usable)
         machines.witnessed_rev = trial.witnessed.complete_to
-        if usable.names:
+        if (drill := self.asked.drill) is not None:
+            self.nemeses = RunNemeses(
+                FaultInjector(machines, drill.faults, trial.now_ms, trial.tell, late_ms=MARGIN_MS)
+            )
+        elif usable.names:
             self.nemeses = RunNemeses.of(
                 usable, machines, self.asked.seed, load.duration_ms, trial.now_ms, trial.tell,
                 self.asked.fault_interval_ms,
             )  # fmt: skip
-            trial.fault_injection = self.nemeses
-        return self._judged(trial)
+        trial.fault_injection = self.nemeses
+        if chores:
+            self.routine = Routine(chores, machines, self.asked.seed, trial.now_ms, self.nemeses)
+            trial.fault_injection = self.routine
+        return self._judged(trial, machines)
+
+    def _form(self, machines: Machines) -> None:
+        """Form the cluster; from then on its members must keep their data."""
+        machines.form()
+        if self.asked.drill is not None and self.asked.upgrade_to:
+            upgraded = range(0, machines.size, 2)
+            try:
+                rolling_restart(machines, upgraded, second=True)
+            except FindingError as error:
+                raise ClusterError(f"the upgrade before the drill: {error}") from error
+            self._note(f"{', '.join(map(machines.name, upgraded))} run {self.asked.upgrade_to}")
+        if not wait_until(lambda: is_settled(machines), SETTLE_S):
+            raise ClusterError("the members have a leader, and do not all get their votes")
+        for number in range(machines.size):
+            machines.trust(number)
 
     def on_endpoints(self, server: Endpoints) -> Judgement:
         """Run against an existing cluster, which must be empty."""
@@ -196,6 +237,7 @@ class _Run:
             "members": len(endpoints),
             "workload": load.workload,
             "nemesis": asked.nemesis,
+            "beside": asked.beside,
             "time_s": load.duration_ms // 1000,
             "rate": load.rate,
             "bounds": {**BOUNDS, **nemeses.bounds()},
@@ -203,9 +245,11 @@ class _Run:
         if asked.spares_known:
             self._note(AVOIDED)
         plan = make_plan(asked.seed, load)
+        if asked.drill is not None:
+            plan = evolve(plan, items=(*plan.items, *asked.drill.items))
         return Trial(plan, endpoints, facts, self.say, spares_known=asked.spares_known)
 
-    def _judged(self, trial: Trial) -> Judgement:
+    def _judged(self, trial: Trial, machines: Machines | None = None) -> Judgement:
         out, nemeses = self.asked.out, self.nemeses
         polls = StatusPolls(trial.endpoints, lambda: trial.real.now_us)
         used_s = _cpu_s()
@@ -217,10 +261,11 @@ class _Run:
             polls.end()
             write_history(out / "history.jsonl", trial.history)
         used_s = _cpu_s() - used_s
+        observed = [] if machines is None else self._observed(trial, history, machines)
         began_s = time.monotonic()
         workloads = [each.name for each in named(self.asked.load.workload)]
         seen = nemeses.findings() if nemeses is not None else []
-        seen += internal_errors(out / "members")
+        seen += observed + internal_errors(out / "members")
         judgement = judge(history, workloads, as_linear=self.asked.as_linear, seen=seen)
         judged_s = time.monotonic() - began_s
         for note in nemeses.notes() if nemeses is not None else []:
@@ -236,6 +281,32 @@ class _Run:
         (out / "results.json").write_text(f"{text}\n", encoding="utf-8")
         write_page(out, trial.plan, history, judgement, pulse=polls.lines, notes=self.notes)
         return judgement
+
+    def _observed(self, trial: Trial, history: History, machines: Machines) -> list[Finding]:
+        """Return what the data directories, the chores and the drill show; note their figures."""
+        began_s = time.time() - trial.real.now_us / 1e6
+        found = [
+            Finding.own(
+                CLUSTER,
+                "faults/gave-up-data",
+                f"m{each.number}: {each.signs}",
+                (),
+                min(history.ended_us, max(0, int((each.time_s - began_s) * 1e6))),
+            )
+            for each in machines.custody.close()
+        ]
+        notes = [f"{machines.custody.compared} sound directories: {len(found)} were given up"]
+        if self.routine is not None:
+            self.routine.verify(history)
+            found += self.routine.findings
+            notes += self.routine.notes
+        if self.asked.drill is not None:
+            drilled, figures = self.asked.drill.judge(history)
+            found += drilled
+            notes += figures
+        for note in notes:
+            self._note(note)
+        return found
 
     def _note(self, sentence: str) -> None:
         self.notes.append(sentence)

@@ -11,18 +11,20 @@ from pathlib import Path
 
 import pytest
 
+from jepsen.environment.disk import why_no_hanging_disks
+from jepsen.environment.network import why_no_namespaces
 from tests.released.checkout import AbsentError, lay_out
 from tests.support.members import CHECKOUT
 
-PATIENCE_S = 240
+PATIENCE_S = 900
 PASSED, BROKEN = 0, 1
 
 pytestmark = pytest.mark.slow
 
 
-def classes_of(out: Path, *flags: str) -> set[str]:
+def classes_of(out: Path, *flags: str, verb: str = "run") -> set[str]:
     """Run the harness; return the classes of its findings, none if the run passed."""
-    command = [sys.executable, "-m", "server.main", "jepsen", "run", "--seed=1", f"--out={out}"]
+    command = [sys.executable, "-m", "server.main", "jepsen", verb, "--seed=1", f"--out={out}"]
     done = subprocess.run(
         [*command, *flags], cwd=CHECKOUT, capture_output=True, text=True, timeout=PATIENCE_S
     )
@@ -80,3 +82,26 @@ def test_a_member_that_votes_after_it_lost_its_data_is_found(nemesis: str, tmp_p
     found = classes_of(tmp_path / "old", f"--server=trine:{forgetful}", *flags)
     assert "faults/broken" in found
     assert classes_of(tmp_path / "new", *flags) == set()
+
+
+@pytest.fixture
+def hasty(tmp_path: Path) -> str:
+    """Return the flag for release 0.1.1, which obeys late greetings and leads without its disk."""
+    if why_not := why_no_namespaces() or why_no_hanging_disks():
+        pytest.skip(why_not)
+    try:
+        return f"--server=trine:{lay_out(tmp_path / 'released', '0.1.1')}"
+    except AbsentError as error:
+        pytest.skip(str(error))
+
+
+def test_a_sound_member_that_gives_up_its_data_is_found(hasty: str, tmp_path: Path) -> None:
+    found = classes_of(tmp_path / "run", "outages", hasty, "--count=80", verb="drill")
+    assert "faults/gave-up-data" in found
+
+
+def test_a_leader_that_goes_on_without_its_disk_is_found(hasty: str, tmp_path: Path) -> None:
+    flags = ("hanging-disk", "--count=1")
+    found = classes_of(tmp_path / "old", *flags, hasty, verb="drill")
+    assert found >= {"faults/stalled", "faults/lease-ended"}
+    assert classes_of(tmp_path / "new", *flags, verb="drill") == set()

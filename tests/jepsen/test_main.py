@@ -27,7 +27,7 @@ def history(path: Path, workload: str = "register") -> Path:
     return path
 
 
-@pytest.mark.parametrize("name", ["run", "matrix", "check", "export", "cleanup"])
+@pytest.mark.parametrize("name", ["run", "drill", "matrix", "check", "export", "cleanup"])
 def test_every_command_has_help(name: str) -> None:
     told = trine("jepsen", name, "--help")
     assert (told.code, told.err) == (0, "")
@@ -41,6 +41,9 @@ def test_every_command_has_help(name: str) -> None:
         (("--server=etcd:/no/such",), "there is no file /no/such"),
         (("--workload=regster",), "no workload is called 'regster': there are kube, register"),
         (("--nemesis=kil",), "no nemesis is called kil; there are: kill, pause"),
+        (("--beside=bakups",), "no chore is called bakups; there are: backups, rotation"),
+        (("--server=endpoints:127.0.0.1:1", "--beside=users"), "give --beside none"),
+        (("--loopback", "--nemesis=lossy"), "lossy needs network namespaces"),
         (("--upgrade-to=/no/such",), "no server is called '/no/such'"),
         (("--server=endpoints:127.0.0.1:1", "--nemesis=kill"), "give --nemesis none"),
         (("--server=endpoints:127.0.0.1:1",), "no member answers at 127.0.0.1:1"),

@@ -2,12 +2,15 @@
 
 import errno
 import os
+import threading
 from collections.abc import Generator
 from pathlib import Path
 
 import pytest
 
 from jepsen.environment import disk
+from jepsen.environment.cluster import ClusterError
+from jepsen.environment.registry import Registry
 
 pytestmark = pytest.mark.full
 
@@ -72,3 +75,30 @@ def test_a_lost_disk_answers_with_errors_and_keeps_what_was_synced(
     assert not disk.is_shut_down(mount)
     assert (mount / "kept").read_bytes() == b"promised"
     assert not (mount / "gone").exists() or (mount / "gone").read_bytes() == b""
+
+
+def test_a_sync_waits_while_the_disk_below_is_frozen_until_the_registry_thaws_it(
+    tmp_path: Path, mount: Path
+) -> None:
+    registry, inner = Registry("frozen", tmp_path / "registry"), tmp_path / "inner"
+    registry.record("freeze", str(mount))
+    disk.make(mount / "inner.img", inner, 8)
+    writing = threading.Thread(target=lambda: written(inner / "file", b"data", synced=True))
+    try:
+        disk.freeze(mount)
+        writing.start()
+        writing.join(0.3)
+        assert writing.is_alive()
+    finally:
+        assert registry.close() == []
+        writing.join()
+        disk.unmount(inner)
+
+
+def test_the_file_system_around_a_plain_directory_is_never_frozen(mount: Path) -> None:
+    (mount / "plain").mkdir()
+    try:
+        with pytest.raises(ClusterError, match="is not mounted"):
+            disk.freeze(mount / "plain")
+    finally:
+        disk.thaw(mount)

@@ -1,13 +1,14 @@
 """Checks on a real cluster of three that a nemesis has an effect and can be undone.
 
 It is a program of its own, because a process cannot undo its changes of namespace and grpc's
-threads: `python -m tests.jepsen.nemesis.effects NAME DIRECTORY`. It exits with 0 if all checks
-passed, with 77 and a sentence on stdout if this machine does not support the nemesis, otherwise
-with a traceback.
+threads: `python -m tests.jepsen.nemesis.effects NAME DIRECTORY [SERVER]`. It exits with 0 if all
+checks passed, with 77 and a sentence on stdout if this machine does not support the nemesis,
+otherwise with a traceback.
 """
 
 import os
 import sys
+import threading
 import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -23,7 +24,7 @@ from jepsen.environment.link_proxy import LinkProxy
 from jepsen.environment.machines import Builds, Machines
 from jepsen.environment.network import Loopback, Namespaces, Network, why_no_namespaces
 from jepsen.environment.registry import Registry
-from jepsen.environment.servers import Trine
+from jepsen.environment.servers import Endpoints, server_of
 from jepsen.nemesis.admin_requests import (
     ask,
     contents,
@@ -35,7 +36,7 @@ from jepsen.nemesis.admin_requests import (
     wait_until,
 )
 from jepsen.nemesis.catalogue import NEMESES, lacks, needs_of
-from jepsen.nemesis.fault import Argument, InjectedFault, PlannedFault
+from jepsen.nemesis.fault import Argument, FindingError, InjectedFault, PlannedFault
 from net.pb import rpc_pb2 as pb
 
 ABSENT = 77
@@ -56,11 +57,11 @@ class AffectedCluster:
     name: str
     machines: Machines
 
-    def inject(self, do: str, **arguments: Argument) -> InjectedFault:
+    def inject(self, do: str, long_ms: int = 1, **arguments: Argument) -> InjectedFault:
         """Begin one fault on a healthy cluster."""
         self.settle()
         return NEMESES[self.name].begin(
-            PlannedFault(0, 1, self.name, do, 1, arguments), self.machines
+            PlannedFault(0, long_ms, self.name, do, 1, arguments), self.machines
         )
 
     def settle(self) -> None:
@@ -110,7 +111,10 @@ class AffectedCluster:
 
     def heal(self, fault: InjectedFault) -> str:
         """Undo the fault, assert that the cluster is healthy, and return its description."""
-        said = fault.release()
+        return self.healed(fault.release())
+
+    def healed(self, said: str) -> str:
+        """Assert that the cluster is healthy after a fault has ended; return `said`."""
         NEMESES[self.name].heal(self.machines)
         self.settle()
         self.put(0)
@@ -162,6 +166,21 @@ def loss(affected: AffectedCluster) -> None:
     assert wait_until(lambda: _dropped(affected, fault.members[0]) > 0, PATIENCE_S)
     affected.heal(fault)
     assert _dropped(affected, fault.members[0]) == 0
+
+
+def lossy(affected: AffectedCluster) -> None:
+    how = {"who": "leader", "loss_percent": 20, "delay_ms_max": 0}
+    fault = affected.inject("lossy", 600_000, outage_percent=100, **how)
+    affected.assert_others_work_without(fault.members[0])
+    assert status(affected.machines.client_endpoint(fault.members[0]), PATIENCE_S) is not None
+    assert affected.heal(fault).endswith(" packets dropped, 0 passed")
+    how = {"who": "all", "loss_percent": 20, "delay_ms_max": 200}
+    fault = affected.inject("lossy", outage_percent=0, **how)
+    # A write takes two packets, each 100 ms late on average.
+    assert _timed(lambda: [affected.refuses(0) for _ in range(20)]) > 2
+    dropped, passed = (int(word) for word in affected.heal(fault).split() if word.isdigit())
+    assert 0.1 < dropped / (dropped + passed) < 0.3
+    assert "NFQUEUE" not in affected.machines.run_in(0, ("iptables", "-t", "mangle", "-S"))
 
 
 def rate(affected: AffectedCluster) -> None:
@@ -230,6 +249,46 @@ def disk_power(affected: AffectedCluster) -> None:
     for number in range(SIZE):
         assert contents(affected.machines.client_endpoint(number))[KEY][0] == b"acknowledged"
     NEMESES[affected.name].heal(affected.machines)
+
+
+def hang(affected: AffectedCluster) -> None:
+    target = affected.leader()
+    fault = affected.inject("hang", who="leader")
+    assert fault.members == (target,)
+    with (affected.machines.disk_mount(target) / disk.PROBE).open("wb", buffering=0) as file:
+        file.write(VALUE)
+        syncing = threading.Thread(target=os.fsync, args=(file.fileno(),))
+        syncing.start()
+        try:
+            # A member notices only when it writes.
+            affected.refuses((target + 1) % SIZE, bytes(5_000))
+            affected.assert_others_work_without(target)
+            assert syncing.is_alive()
+        finally:
+            said = fault.release()
+            syncing.join()
+    assert affected.healed(said) == ""
+
+
+def rot(affected: AffectedCluster) -> None:
+    machines = affected.machines
+    for number in range(50):
+        affected.put(0, str(number).encode() * 100)
+    for do, part in (("snapshot", "store"), ("restart", "journal")):
+        fault = affected.inject(do, part=part, who="leader", bits=16)
+        (target,) = fault.members
+        assert machines.is_up(target)
+        try:
+            said = fault.release()
+        except FindingError as error:
+            # etcd's store has no checksums, so it may serve the damage.
+            if not machines.lacks(Need.RETURNING):
+                raise
+            said = str(error)
+        print(f"{fault.detail}: {affected.healed(said)}")
+        if part == "journal":
+            log = machines.log_text(target).lower()
+            assert any(word in log for word in ("damaged", "crc mismatch", "wal: ")), said
 
 
 def corrupt(affected: AffectedCluster) -> None:
@@ -361,6 +420,7 @@ CHECKS = {
     "partition": EffectCheck("partition", partition),
     "partition-by-proxy": EffectCheck("partition", partition_by_proxy, is_loopback=True),
     "loss": EffectCheck("loss", loss),
+    "lossy": EffectCheck("lossy", lossy),
     "rate": EffectCheck("rate", rate),
     "delay": EffectCheck("delay", delay),
     "delay-on-loopback": EffectCheck("delay", delay, is_loopback=True),
@@ -368,6 +428,8 @@ CHECKS = {
     "disk-full": EffectCheck("disk", disk_full),
     "disk-eio": EffectCheck("disk", disk_eio),
     "disk-power": EffectCheck("disk", disk_power),
+    "hang": EffectCheck("hang", hang),
+    "rot": EffectCheck("rot", rot),
     "corrupt": EffectCheck("corrupt", corrupt),
     "wipe": EffectCheck("wipe", wipe),
     "rollback": EffectCheck("rollback", rollback),
@@ -378,7 +440,7 @@ CHECKS = {
 
 
 @contextmanager
-def cluster(check: EffectCheck, directory: Path) -> Generator[Machines]:
+def cluster(check: EffectCheck, directory: Path, server: str = "trine") -> Generator[Machines]:
     """Form a cluster with everything that the check needs. Raises AbsentError."""
     why_not = "" if check.is_loopback else why_no_namespaces()
     if why_not:
@@ -390,7 +452,9 @@ def cluster(check: EffectCheck, directory: Path) -> Generator[Machines]:
         network.enter()
         proxied = check.is_loopback or Need.LINKS in uses
         proxies = LinkProxy(network, slots) if proxied else None
-        builds = Builds(Trine(), Trine())
+        build = server_of(server)
+        assert not isinstance(build, Endpoints), "name a server to be started"
+        builds = Builds(build, build)
         machines = Machines(SIZE, slots, directory, builds, network, registry, uses, proxies)
         try:
             why_not = lacks(check.nemesis, machines)
@@ -398,7 +462,11 @@ def cluster(check: EffectCheck, directory: Path) -> Generator[Machines]:
                 raise AbsentError(why_not)
             machines.lay_out()
             machines.form()
+            assert wait_until(lambda: is_settled(machines), PATIENCE_S)
+            for number in range(SIZE):
+                machines.trust(number)
             yield machines
+            assert machines.custody.close() == []
         finally:
             machines.close()
             network.leave()
@@ -407,11 +475,11 @@ def cluster(check: EffectCheck, directory: Path) -> Generator[Machines]:
         assert not left, left
 
 
-def main(name: str, directory: Path) -> int:
+def main(name: str, directory: Path, server: str = "trine") -> int:
     """Run one check."""
     check = CHECKS[name]
     try:
-        with cluster(check, directory) as machines:
+        with cluster(check, directory, server) as machines:
             check.run(AffectedCluster(check.nemesis, machines))
     except AbsentError as error:
         print(error)
@@ -420,4 +488,4 @@ def main(name: str, directory: Path) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1], Path(sys.argv[2])))
+    sys.exit(main(sys.argv[1], Path(sys.argv[2]), *sys.argv[3:]))

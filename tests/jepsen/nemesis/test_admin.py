@@ -8,7 +8,6 @@ from jepsen.environment.cluster import ClusterError
 from jepsen.nemesis import admin
 from jepsen.nemesis.admin import Admin
 from jepsen.nemesis.fault import FindingError, NotApplicableError, PlannedFault
-from net.pb import rpc_pb2 as pb
 from tests.jepsen.nemesis.fake_cluster import FakeCluster
 
 Contents = dict[bytes, tuple[bytes, int]]
@@ -25,8 +24,8 @@ def compared(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, held: list[Content
     """
     revisions = iter((1, len(held)))
 
-    def status(endpoint: str, timeout_s: float) -> pb.StatusResponse:
-        return pb.StatusResponse(header=pb.ResponseHeader(revision=next(revisions)))
+    def revision_of(endpoint: str) -> int:
+        return next(revisions)
 
     def contents(endpoint: str, revision: int = 0) -> Contents:
         if not revision:
@@ -39,7 +38,7 @@ def compared(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, held: list[Content
     def save_snapshot(endpoint: str, path: Path) -> None:
         path.touch()
 
-    monkeypatch.setattr(admin, "status", status)
+    monkeypatch.setattr(admin, "revision_of", revision_of)
     monkeypatch.setattr(admin, "contents", contents)
     monkeypatch.setattr(admin, "save_snapshot", save_snapshot)
     fault = PlannedFault(0, 1, "admin", "snapshot", 1)

@@ -24,8 +24,18 @@ QUICK = {"pause", "partition"}
     ],
 )  # fmt: skip
 def test_a_nemesis_has_an_effect_and_can_be_undone(name: str, tmp_path: Path) -> None:
+    check(name, tmp_path, "trine")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["lossy", "hang", "rot"])
+def test_a_nemesis_has_an_effect_on_etcd(name: str, tmp_path: Path, etcd_binary: Path) -> None:
+    check(name, tmp_path, f"etcd:{etcd_binary}")
+
+
+def check(name: str, directory: Path, server: str) -> None:
     done = subprocess.run(
-        [sys.executable, "-m", "tests.jepsen.nemesis.effects", name, str(tmp_path)],
+        [sys.executable, "-m", "tests.jepsen.nemesis.effects", name, str(directory), server],
         cwd=CHECKOUT, capture_output=True, text=True, timeout=PATIENCE_S, check=False,
     )  # fmt: skip
     if done.returncode == ABSENT:

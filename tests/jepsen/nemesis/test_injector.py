@@ -88,6 +88,12 @@ def test_faults_begin_and_end_at_their_times_and_then_the_cluster_is_healed(tmp_
     assert (run.counts, run.skipped, run.failures) == ({"recorder fault": 3}, {}, [])
 
 
+def test_a_fault_that_began_late_ends_before_the_next_of_its_nemesis(tmp_path: Path) -> None:
+    recorder = Recorder()
+    passed(recorder, tmp_path, (0, 60), (61, 90))
+    assert recorder.actions == ["begin 0", "end 0", "begin 1", "end 1", "heal"]
+
+
 def test_stopping_undoes_the_active_faults(tmp_path: Path) -> None:
     recorder, told = Recorder(), list[tuple[object, ...]]()
     run = injector(recorder, [(0, 900_000_000), (800_000_000, 900_000_000)], tmp_path, told)

@@ -1,0 +1,1 @@
+"""What operators do while faults strike: backups, key rotation, defragmentation, users, joins."""
