@@ -278,7 +278,7 @@ def _is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> 
     if claim.lineage != own.lineage or min(own.standing, claim.standing) < Standing.UNNAMED:
         return False
     if claim.term == own.term and 0 != claim.leader != own.leader != 0:
-        return True  # INV-ONE-LEADER
+        return True  # INV-ONE-LEADER-PER-TERM
     naming = (0, 0) if member is None else (member.incarnation, member.named_at)
     return (
         differ(own.landmarks, claim.landmarks)

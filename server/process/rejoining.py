@@ -115,6 +115,9 @@ def resume(where: Directory) -> Rejoin | None:
         found = _record(where, evolve(found, phase=Phase.RECEIVES))
     if found.phase is Phase.MOVES_OLD:
         _move_aside(where, found.aside)
+        if where.disk.exists(path := f"{where.data}/{_FORMAT}"):
+            # With it the folder is a data directory for trine recover and trine check.
+            _write(where.disk, f"{where.data}/{found.aside}", _FORMAT, _text(where.disk, path))
         if found.may_lose_writes:
             _write(where.disk, f"{where.data}/{found.aside}", LOST, _LOST_TEXT)
         found = _record(where, evolve(found, phase=Phase.MOVES_NEW))
@@ -263,12 +266,15 @@ def _segments(disk: Disk, directory: str) -> list[str]:
 
 
 def _fields(disk: Disk, path: str) -> dict[str, Any]:
+    return cast("dict[str, Any]", json.loads(_text(disk, path)))  # JSON, as it comes
+
+
+def _text(disk: Disk, path: str) -> str:
     file = plain_of(disk).open(path, writable=False)
     try:
-        text = file.read(0, file.size_bytes()).decode("utf-8", "replace")
+        return file.read(0, file.size_bytes()).decode("utf-8", "replace")
     finally:
         file.close()
-    return cast("dict[str, Any]", json.loads(text))  # JSON, as it comes
 
 
 def _write(disk: Disk, directory: str, name: str, text: str) -> None:

@@ -121,6 +121,7 @@ def ready(seed: int = 1) -> SimDisk:
 
 
 IN_PLACE = {
+    "/data/before-join-T/format": b"format",
     **aside(OLD),
     **KEPT,
     **{f"/data/{name}": data for name, data in NEW.items() if name != "LOCK"},
