@@ -25,6 +25,7 @@ from sim.planted.parts import PARTS
 from sim.planted.permitting import PERMITTING
 from sim.planted.reading import READING
 from sim.planted.replicating import REPLICATING
+from sim.planted.rotting import ROTTING
 from sim.planted.sharing import SHARING
 from sim.planted.stalling import STALLING
 from sim.planted.telling import TELLING
@@ -36,7 +37,7 @@ _GROUPS: Final = (
     READING, WRITING, NATIVE,
     COMPACTING, WATCHING, LEASING, CONVERGING, ORDERING, ENDURING, LIVING,
     ELECTING, REPLICATING, TELLING, AGAIN, FORGETTING, IDENTIFYING, FIELDS,
-    PERMITTING, SHARING, UNSEEN, PARTS, STALLING,
+    PERMITTING, SHARING, UNSEEN, PARTS, STALLING, ROTTING,
 )  # fmt: skip
 
 BUGS: Final[Mapping[str, Bug]] = {

@@ -58,6 +58,7 @@ T = TypeVar("T")
 DATA = "/member"
 JOB_US = 2_000
 FRAGMENT_BYTES = 4_096
+VERIFY_MS = 1_500
 PROGRESS_MS = 2_000
 REQUEST_MS = 7_000
 ELECTION_MS = 1_000
@@ -461,6 +462,7 @@ def configured(options: Options) -> Config:
         configure(settings, host="sim"),
         quota_bytes=options.quota_bytes,
         watch_progress_ms=PROGRESS_MS,
+        verify_interval_ms=VERIFY_MS if options.scenario == "rot" else 0,
         has_user_certificates=options.auth,
         encryption=Encryption(reload_ms=RELOAD_MS),
     )
