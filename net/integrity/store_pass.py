@@ -47,7 +47,7 @@ def store_pass(driver: Driver) -> Pass:
         if error.errno == errno.ENOENT or not store.disk.exists(store.path):
             store.condemn(f"{store.path} was deleted")
         elif is_unreadable(error):
-            store.condemn(f"{store.path} cannot be read: {error.strerror}")
+            store.condemn(f"the disk has failed for {store.path}: {error.strerror}")
         else:
             raise
 

@@ -24,6 +24,10 @@ class StoreDamaged(StoreError):
     """A file of the store returned other bytes than those that were written."""
 
 
+class StoreCutShort(StoreDamaged):
+    """The file of a store lacks its last pages."""
+
+
 class StoreHeld(Exception):
     """Another process holds the write lock of the file; nothing was written.
 

@@ -39,6 +39,7 @@ from net.store.encrypted_disk import plain_of
 from net.store.encrypted_file import plain_bytes
 from net.store.errors import (
     StoreClosed,
+    StoreCutShort,
     StoreDamaged,
     StoreError,
     StoreHeld,
@@ -560,7 +561,7 @@ class Store:
         if self._is_encrypted:
             found = plain_bytes(found)
         if found < due and not self._found_wal:
-            raise StoreError(
+            raise StoreCutShort(
                 f"{self.path} is cut short: {found} bytes of {due}; "
                 "run trine check, then restore a snapshot"
             )

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final, cast
 
@@ -31,6 +31,7 @@ from server.configuration.atomic_files import replace_file
 from server.configuration.clustering import Joined, Joining, KnownMember
 from server.configuration.config import Config
 from server.configuration.dqlite import JOIN
+from server.configuration.storage_directory import look
 from server.http.control import CLUSTER_ID_HEADER
 
 ASK_S_MAX: Final = 12.0
@@ -92,11 +93,8 @@ def listed(config: Config) -> Joined:
     ]
     faults: list[str] = []
     for url in others:
-        place = peer_place(config, url)
         try:
-            reply = ask_whole(place, "GET", "/members", timeout_s=ASK_S_MAX)
-            members = _members(reply.document)
-            cluster_id = int(reply.headers[CLUSTER_ID_HEADER], 16)
+            cluster_id, members = _listing(config, url)
         except (ReachError, KeyError, TypeError, ValueError) as fault:
             faults.append(str(fault))
             continue
@@ -117,6 +115,22 @@ def listed(config: Config) -> Joined:
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from "
         f"the given URLs: {told}"
     )
+
+
+def listed_by_any(config: Config) -> Joined | None:
+    """Find a member whose files are damaged in the list of another one; None if none has it.
+
+    It asks those that its flags, its `cluster.yaml` or its copy of the trust store name.
+    """
+    own = set(config.advertise_peer)
+    for url in dict.fromkeys(each for each in _known_urls(config) if each not in own):
+        try:
+            cluster_id, members = _listing(config, url)
+        except (ReachError, KeyError, TypeError, ValueError):
+            continue  # The caller refuses the start if no member answers.
+        if mine := [each for each in members if own & set(each.peer_urls)]:
+            return Joined(cluster_id, mine[0].id, members)
+    return None
 
 
 def added(config: Config, joining: Joining) -> Joined:
@@ -143,6 +157,25 @@ def peer_place(config: Config, url: str) -> Place:
     """Return how this member reaches the peer port at a URL."""
     tls = config.peer_tls if url.startswith("https://") else None
     return Place(url, tls, config.peer_dial_pair, config.peer_pinned)
+
+
+def _known_urls(config: Config) -> Iterator[str]:
+    yield from (url for one in config.initial_cluster for url in one.peer_urls)
+    if config.is_dqlites:
+        scheme = config.advertise_peer[0].partition("://")[0]
+        yield from (f"{scheme}://{address}" for address in look(config.data_dir).cluster)
+    if config.trust is not None:
+        from server.trust.member_files import MemberFiles  # Only a cluster with tokens loads it.
+
+        for urls in MemberFiles.of(config.data_dir).copy().urls.values():
+            yield from urls
+
+
+def _listing(config: Config, url: str) -> tuple[int, tuple[KnownMember, ...]]:
+    """Ask a member for its cluster's id and members. Raises ReachError, and as `_members`."""
+    reply = ask_whole(peer_place(config, url), "GET", "/members", timeout_s=ASK_S_MAX)
+    members = _members(reply.document)
+    return int(reply.headers[CLUSTER_ID_HEADER], 16), members
 
 
 def _members(document: object) -> tuple[KnownMember, ...]:

@@ -39,6 +39,7 @@ from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
 from server.process.compactor import Compactor
+from server.process.damaged_start import DamagedStarts
 from server.process.departures import Departures, Restart, next_start
 from server.process.disk_space import has_room
 from server.process.identity import member_id
@@ -68,14 +69,16 @@ as in etcd."""
 async def run_member(config: Config, log: Logger, ground: Platform | None = None) -> int:
     """Serve until a signal or the platform stops it; return the exit code.
 
-    If the cluster no longer accepts the data directory, the member restarts here with new files.
+    If the cluster no longer accepts the data directory, or the start finds it damaged, the member
+    restarts here with new files.
     """
     ground = OsPlatform() if ground is None else ground
+    damaged = DamagedStarts(log)
     try:
         while True:
             where = ground.directory(config)
             with next_start(config, where, log) as now:
-                ended = await _run(now, log, ground)
+                ended = await _run(now, log, ground, damaged)
             if isinstance(ended, int):
                 return ended
             ended(where, _stamp(ground))
@@ -112,7 +115,9 @@ def _stamp(ground: Platform) -> str:
     return parsedate_to_datetime(ground.date()).strftime("%Y%m%dT%H%M%SZ")
 
 
-async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
+async def _run(
+    config: Config, log: Logger, ground: Platform, damaged: DamagedStarts
+) -> int | Restart:
     """Serve once; return the exit code, or how the member restarts."""
     metrics = Metrics(rpc=rpc_table(has_handling=config.metrics_extensive))
     boundary = Boundary(log, metrics.internal_errors)
@@ -120,6 +125,11 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
     try:
         opened = ground.open(config, _node_config(config, ground), metrics, log)
         _require_own(config, opened)
+    except (JournalDamaged, StoreError, RefusedToStartError) as fault:
+        sockets.close()
+        if (repair := damaged.restart_after(fault, config, ground.directory(config))) is None:
+            raise
+        return repair
     except BaseException:
         sockets.close()
         raise
@@ -131,12 +141,7 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
     port.start(sockets.wake)
     endpoint.reactor = reactor
     port.when_removed(lambda: reactor.stop(REMOVED_MS))
-    departures = None
-    if opened.greeter is not None:
-        departures = Departures(
-            opened.greeter, port, partial(reactor.stop, 0), log,
-            is_on_new_files=config.successor is not None,
-        )  # fmt: skip
+    departures = _departures(config, opened, port, reactor, log)
     attendance = ControlServices(opened, port, config, log, ground, wake=reactor.wake)
     endpoint.control = attendance.control
     code = EXIT_FAILED
@@ -151,13 +156,7 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
             nursery.start_soon(_back_up, config, opened, attendance, metrics, log)
             _start_rotation(nursery, config, running, ground, log)
             _serve_tokens(nursery, config, running, attendance, log)
-            if config.verify_interval_ms:
-                verifier = Verifier(opened.driver, port, log, reactor.wake)
-                nursery.start_soon(verifier.run, config.verify_interval_ms)
-            if config.compaction is not None:
-                node = opened.driver.node
-                compactor = Compactor(config.compaction, port, node, log, now_ms=ground.now_ms)
-                nursery.start_soon(compactor.run)
+            _start_upkeep(nursery, config, running, ground, log)
             await reactor.run()
             nursery.cancel_scope.cancel()
         code = EXIT_OK
@@ -172,6 +171,28 @@ async def _run(config: Config, log: Logger, ground: Platform) -> int | Restart:
         code = _close(opened, port, log)
     restart = None if departures is None else departures.restart
     return restart if restart is not None and code == EXIT_OK else code
+
+
+def _departures(
+    config: Config, opened: Opened, port: ClientPort, reactor: Reactor, log: Logger
+) -> Departures | None:
+    if opened.greeter is None:
+        return None
+    stop, is_new = partial(reactor.stop, 0), config.successor is not None
+    return Departures(opened.greeter, port, stop, log, is_on_new_files=is_new)
+
+
+def _start_upkeep(
+    nursery: trio.Nursery, config: Config, running: Running, ground: Platform, log: Logger
+) -> None:
+    """Start the verification of the files and automatic compaction, if they are on."""
+    driver, port = running.opened.driver, running.port
+    if config.verify_interval_ms:
+        verifier = Verifier(driver, port, log, running.reactor.wake)
+        nursery.start_soon(verifier.run, config.verify_interval_ms)
+    if config.compaction is not None:
+        compactor = Compactor(config.compaction, port, driver.node, log, now_ms=ground.now_ms)
+        nursery.start_soon(compactor.run)
 
 
 def _require_own(config: Config, opened: Opened) -> None:

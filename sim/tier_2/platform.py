@@ -463,6 +463,7 @@ def configured(options: Options) -> Config:
         quota_bytes=options.quota_bytes,
         watch_progress_ms=PROGRESS_MS,
         verify_interval_ms=VERIFY_MS if options.scenario == "rot" else 0,
+        listen_peer_given=options.is_raft,
         has_user_certificates=options.auth,
         encryption=Encryption(reload_ms=RELOAD_MS),
     )

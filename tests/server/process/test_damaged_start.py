@@ -1,0 +1,150 @@
+"""Only damage that lasts makes a member rejoin, and only one that another voter can accept."""
+
+import errno
+import os
+from pathlib import Path
+
+import attrs
+import pytest
+
+from core.apply.membership import reconfigure
+from core.model.members import MemberRole, rows
+from core.model.operations import MemberAdd
+from net.disk import RealDisk
+from net.journal import JournalDamaged
+from net.observe.telemetry import SILENT
+from net.store.batch import Batch
+from net.store.errors import StoreDamaged
+from net.store.meta import STATE_NOTE
+from net.store.store import Store
+from server.configuration.clustering import Joined, KnownMember
+from server.process.damaged_start import DamagedStarts, is_damage
+from server.process.rejoining import resume
+from tests.server.cluster.test_joining import telling
+from tests.support.configured import configured
+from tests.support.control_endpoint import serving_control
+from tests.support.encryption import NEW, keyring
+from tests.support.rotting import MARK, Alone, directory, flip
+
+OWN, OTHER = "http://127.0.0.1:9", "http://127.0.0.1:1"
+JOINED = Joined(7, 1, (KnownMember(1, "a", (OWN,)), KnownMember(2, "b", (OTHER,))))
+
+
+def config(other: str = OTHER):
+    return configured(
+        "--name=a", f"--initial-advertise-peer-urls={OWN}", f"--initial-cluster=a={OWN},b={other}"
+    )
+
+
+def stopped(path: Path, role: MemberRole = MemberRole.VOTER, *, is_encrypted: bool = False):
+    """Return the directory of member 1, whose store names member 2 with a role."""
+    member = Alone(directory(path, is_encrypted=is_encrypted)).fill()
+    state, store = member.state, member.driver.store
+    for added in (MemberAdd(1, (OWN,), name="a"), MemberAdd(2, (OTHER,), role, 1, "b")):
+        assert reconfigure(state, added) is None
+    member.driver.flush_now(0)
+    note(store, f"{state.state_hash():016x}", members=rows(state.members, ()))
+    member.close()
+    return member.where
+
+
+def note(store: Store, state_hash: str, **more) -> None:
+    meta = store.meta
+    store.write(
+        Batch(index=meta.index, term=meta.term, revision=meta.revision,
+              compact_revision=meta.compact_revision, notes={STATE_NOTE: state_hash}, **more)
+    )  # fmt: skip
+
+
+def fault_of(where) -> Exception:
+    with pytest.raises(Exception) as failed:  # noqa: PT011  # the tests judge which
+        Alone(where)
+    return failed.value
+
+
+def rejoined_as(where, settings=None) -> Joined | None:
+    restart = DamagedStarts(SILENT).restart_after(fault_of(where), settings or config(), where)
+    if restart is None:
+        return None
+    restart(where, "")
+    return resume(where).joined
+
+
+def wrong_hash(path: Path) -> None:
+    store = Store.open(RealDisk(), str(path), generation=1)
+    note(store, "0" * 16)
+    store.close()
+
+
+DAMAGE = {
+    "a value": lambda path: flip(path / "state-1.db", MARK),
+    "the journal": lambda path: flip(min(path.glob("journal/*.seg")), 2_000),
+    "the hash": wrong_hash,
+    "the end": lambda path: os.truncate(
+        path / "state-1.db", os.path.getsize(path / "state-1.db") - 99
+    ),
+}
+
+
+@pytest.mark.parametrize("what", DAMAGE)
+def test_a_damaged_member_rejoins_with_the_ids_and_members_of_its_store(tmp_path, what) -> None:
+    where = stopped(tmp_path)
+    DAMAGE[what](tmp_path)
+    assert rejoined_as(where) == JOINED
+    assert (tmp_path / "state-1.db").exists()
+
+
+def test_damage_of_an_encrypted_store_is_told_from_a_wrong_key(tmp_path: Path) -> None:
+    where = stopped(tmp_path, is_encrypted=True)
+    assert rejoined_as(directory(tmp_path).with_keys(keyring(NEW))) is None
+    assert rejoined_as(directory(tmp_path)) is None
+    flip(tmp_path / "state-1.db", os.path.getsize(tmp_path / "state-1.db") - 100)
+    assert rejoined_as(where) == JOINED
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        lambda path: (path / "format").write_text("trine 99\n"),
+        lambda path: os.rename(path / "journal", path / "not mounted"),
+        lambda path: os.unlink(path / "state-1.db"),
+    ],
+)
+def test_a_newer_format_or_a_missing_file_is_no_damage(tmp_path: Path, mistake) -> None:
+    where = stopped(tmp_path)
+    mistake(tmp_path)
+    assert rejoined_as(where) is None
+
+
+def test_an_error_that_a_second_reading_does_not_confirm_is_no_damage(tmp_path: Path) -> None:
+    where = stopped(tmp_path)
+    faults = (
+        StoreDamaged(f"{tmp_path}/state-1.db is damaged (database disk image is malformed)"),
+        JournalDamaged(where.journal, 512, "no valid record"),
+        OSError(errno.EIO, "Input/output error"),
+        PermissionError(errno.EACCES, "permission denied"),
+    )
+    assert [is_damage(each, where) for each in faults] == [False] * 4
+
+
+def test_the_only_voter_refuses_and_so_does_a_member_that_must_not_be_replaced(tmp_path) -> None:
+    only, manual = stopped(tmp_path / "a", MemberRole.STAND_BY), stopped(tmp_path / "b")
+    for each in (only, manual):
+        flip(f"{each.data}/state-1.db", MARK)
+    assert rejoined_as(only) is None
+    assert rejoined_as(manual, attrs.evolve(config(), replaces_directories=False)) is None
+
+
+def test_a_member_whose_store_hides_its_id_asks_the_others(tmp_path: Path) -> None:
+    where = stopped(tmp_path)
+    flip(tmp_path / "state-1.db", 5_000)
+    assert rejoined_as(where) is None
+    with serving_control(telling(*JOINED.members)) as at:
+        assert rejoined_as(where, config(at.url)) == attrs.evolve(JOINED, cluster_id=0xCC)
+
+
+def test_a_process_rejoins_for_damage_only_once(tmp_path: Path) -> None:
+    where, starts = stopped(tmp_path), DamagedStarts(SILENT)
+    flip(tmp_path / "state-1.db", MARK)
+    found = [starts.restart_after(fault_of(where), config(), where) for _ in range(2)]
+    assert [each is None for each in found] == [False, True]
