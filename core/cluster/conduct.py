@@ -83,6 +83,8 @@ def _doubt(outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict) -> Do
     if mine not in _OTHER and theirs not in _OTHER:
         return Doubt.NONE
     if outlook.begins_alone:
+        if claim.names_you[0] == own.incarnation:
+            return Doubt.OUTDATED  # No new cluster: a copy from before the others joined.
         return Doubt.UNFIT if claim.has_leader or not own.has_writes else Doubt.BESIDE
     if claim.began_alone or claim.is_blank:
         return Doubt.NONE
