@@ -305,7 +305,8 @@ def _has_gone_on_without(own: Claim, claim: Claim) -> bool:
     """Whether another member has what the cluster's only voter would have had to give it."""
     if claim.is_given_up:
         return False
-    return claim.applied_index > own.last_index or (claim.has_leader and claim.term >= own.term)
+    # In its own term the other may have missed the entry that left only one voter.
+    return claim.applied_index > own.last_index or (claim.has_leader and claim.term > own.term)
 
 
 def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Verdict:
