@@ -187,6 +187,8 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
         return _judge_newcomer(member, claim, met)
     if own.is_sole_voter and _has_gone_on_without(own, claim):
         return Verdict.YIELDS
+    if outlook.replaced_at > outlook.applied_index and not _has_outlived(outlook, peer, claim):
+        return Verdict.WAITS  # The entry that replaces it may be committed, or still be lost.
     return _judge_name(outlook, member, claim, met)
 
 
@@ -309,6 +311,14 @@ def _has_gone_on_without(own: Claim, claim: Claim) -> bool:
     return claim.applied_index > own.last_index or (claim.has_leader and claim.term > own.term)
 
 
+def _has_outlived(outlook: Outlook, peer: int, claim: Claim) -> bool:
+    """Whether a directory is named in a log that has decided the judge's entry that replaces it."""
+    # Only a leader can truncate that entry, so the judge must not wait for its index there.
+    leads = claim.leader == peer and claim.applied_term == claim.term >= outlook.own.term
+    is_decided = leads or claim.applied_index >= outlook.replaced_at
+    return is_decided and claim.standing == Standing.SETTLED
+
+
 def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Verdict:
     """A joining member is accepted once the log names it; at once if it has no vote."""
     if member is None:
@@ -322,11 +332,8 @@ def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Ver
 def _judge_name(outlook: Outlook, member: Member | None, claim: Claim, met: Met | None) -> Verdict:
     """Compare a directory that has a log with the one that the judge knows as this member."""
     named = 0 if member is None else member.incarnation
-    is_applied = outlook.replaced_at <= outlook.applied_index
-    if is_applied and named == claim.incarnation != 0:
+    if named == claim.incarnation != 0:
         return Verdict.COUNTS  # The directory that replaced the last one may have applied nothing.
-    if not is_applied and max(claim.named_at, claim.applied_index) < outlook.replaced_at:
-        return Verdict.WAITS  # The entry that replaces it may still be lost.
     if claim.named_at > outlook.applied_index:
         # The cluster named it, in an entry that this member has not applied yet. After a restart
         # that can be any entry, so the checks for old copies come first.
