@@ -300,7 +300,7 @@ def _is_old_copy(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
         return False
     # It lacks a start that this member saw. If a quorum has accepted it and it has caught up, it
     # has all that the cluster has, and a refusal would only cost a link.
-    return outlook.leads or not claim.is_current
+    return outlook.leads or not claim.is_current or claim.term < outlook.term_before
 
 
 def _has_gone_on_without(own: Claim, claim: Claim) -> bool:
