@@ -292,7 +292,8 @@ def _is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> 
 def _is_old_copy(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
     """Whether a directory has lost something that the judge knew of before its challenge."""
     # In a later term another leader may have truncated entries that this one never committed.
-    if claim.last_index < outlook.acknowledged and claim.term <= outlook.term_before:
+    is_kept = claim.term <= outlook.term_before or claim.last_index < outlook.committed
+    if claim.last_index < outlook.acknowledged and is_kept:
         return True
     if claim.is_sole_voter and claim.last_index < outlook.committed:
         return True  # Without its only voter a cluster commits nothing.
