@@ -271,7 +271,9 @@ def _founds_again(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
 def _is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> bool:
     """Whether both directories have committed entries that cannot be in one log."""
     own = outlook.own
-    if outlook.is_foreign:
+    # A member that had committed nothing of its own history may have taken the other since.
+    is_led_alike = own.is_current and claim.is_current and claim.leader == own.leader
+    if outlook.is_foreign and not (is_led_alike and claim.term == own.term):
         return True
     if outlook.begins_alone:
         return claim.standing >= Standing.UNNAMED

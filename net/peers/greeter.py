@@ -120,7 +120,6 @@ class Greeter:
     is_settled: bool = field(default=False, init=False)
     """Whether it has applied the entry that names its directory."""
     _doubts: dict[int, Doubt] = field(factory=dict[int, Doubt], init=False)
-    _is_contradicted: bool = field(default=False, init=False)
     _answered: set[int] = field(factory=set[int], init=False)
     _unreached: set[int] = field(factory=set[int], init=False)
     _asks: bool = field(default=True, init=False)
@@ -302,10 +301,12 @@ class Greeter:
             self._doubts[_SELF] = Doubt.UNFIT
         return found is Finding.CONTRADICTED
 
-    def contradicted(self) -> None:
-        """Note that a quorum has committed other entries than this member."""
-        self._is_contradicted = True
-        self._doubts[_SELF] = max(Doubt.FORKED, self._doubts.get(_SELF, Doubt.NONE))
+    def contradicted(self) -> int:
+        """Note that the engine's rival has another history, and return it."""
+        peer = self.driver.engine.rival
+        if (met := self.acquaintances.met(peer)) is not None:
+            self.acquaintances.mark_foreign(peer, met.life)
+        return peer
 
     # Conduct.
 
@@ -388,7 +389,6 @@ class Greeter:
         if claim is not None:
             committed = challenge.heard.get(claim.lineage, challenge.applied_index)
             is_foreign = self.acquaintances.record.foreign.get(peer) in claim.lives
-            is_foreign |= self._is_contradicted and claim.has_leader
         return Outlook(
             state.members,
             state.applied_index,

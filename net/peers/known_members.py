@@ -78,7 +78,9 @@ class KnownMembers:
 
     def meet(self, member: int, met: Met, shown: tuple[int, int] | None = None) -> bool:
         """Store what was accepted of a member, and in the same write what `show` would."""
-        record = self.record._replace(met=_with(self.record.met, member, met, MEMBERS_MAX))
+        met_all = _with(self.record.met, member, met, MEMBERS_MAX)
+        foreign = {each: life for each, life in self.record.foreign.items() if each != member}
+        record = self.record._replace(met=met_all, foreign=foreign)
         if shown is not None:
             record = record._replace(shown=_with(record.shown, member, shown, _SHOWN_MAX))
         return self._keep(record)

@@ -470,11 +470,9 @@ class Mesh:
     # What follows from greetings.
 
     def contradicted(self) -> None:
-        """Close all links, to be judged anew: a quorum committed other entries than this member."""
+        """Close the link to a leader that lacks committed entries; it has another history."""
         if self.greeter is not None:
-            self.greeter.contradicted()
-            for member in self._peers:
-                self.end(member, "a quorum has committed other entries than this member")
+            self.end(self.greeter.contradicted(), "it lacks entries that this member has committed")
 
     def _settled(self, greeter: Greeter, hello: Hello) -> None:
         """Tell the operator what a greeting has shown, and follow it."""

@@ -151,10 +151,10 @@ class MemberPeers:
         self.log.warn_every(
             STRANGER_LOG_MS, "ignored an invalid Raft message", refused_so_far=refused
         )
-        if engine.rival:
-            self.links.end(engine.rival, "it leads in a term that has another leader")
         if engine.is_contradicted:
             self.when_contradicted()
+        elif engine.rival:
+            self.links.end(engine.rival, "it leads in a term that has another leader")
 
     def measured(self, peer: int, round_trip_us: int) -> None:
         """Record a round-trip time."""

@@ -168,12 +168,12 @@ class RaftEngine:
 
     @property
     def is_contradicted(self) -> bool:
-        """Whether a quorum committed something else than this member, which then must not serve."""
+        """Whether `rival` leads without what this member has committed: another history."""
         return self._follower.is_contradicted
 
     @property
     def rival(self) -> int:
-        """The member that last claimed to lead in a term that has another leader; 0 for none."""
+        """A linked member that contradicts this one, or leads in another's term; 0 for none."""
         return self._follower.rival
 
     @property
@@ -356,6 +356,7 @@ class RaftEngine:
         follower.is_linked = up
         follower.has_new_link(replica.now_ms)
         (self._linked.add if up else self._linked.discard)(peer)
+        self._follower.forget_rival(peer)
         if up:
             self._leader.linked(peer)
             if not replica.decisions.is_leader:

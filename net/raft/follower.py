@@ -38,17 +38,6 @@ def _is_founding(message: AppendEntries) -> bool:
     return not message.entries or change_of(message.entries[0].payload) is not None
 
 
-def _has_quorum(message: AppendEntries) -> bool:
-    """Whether a message proves that its leader commits: an entry of its own term is committed.
-
-    A leader that a quorum contradicts can be elected, but commits nothing.
-    """
-    term, commit = message.term, message.commit
-    if message.previous_term == term and message.previous <= commit:
-        return True
-    return any(each.term == term and each.index <= commit for each in message.entries)
-
-
 @define
 class Follower:
     """The part of an engine that follows."""
@@ -65,9 +54,9 @@ class Follower:
     refused: int = 0
     """Number of messages that contradict what is committed."""
     is_contradicted: bool = False
-    """Whether a leader has claimed for long that a quorum committed something else."""
+    """Whether `rival` has led for long without what this member has committed."""
     rival: int = field(default=0, kw_only=True)
-    """The member that last claimed to lead in a term that has another leader."""
+    """The member that last contradicted this one, or led in a term that has another leader."""
     _contradiction: tuple[int, int, int] | None = None
     """The leader that claims so: (member, term, since when in ms)."""
     _acked: tuple[int, int, int] = (0, 0, 0)
@@ -98,16 +87,15 @@ class Follower:
             self.refused += 1
             if replica.leader == peer:
                 replica.leader = 0
-            if _has_quorum(message):
-                self.note_contradiction(peer, message.term)
+            self.note_contradiction(peer, message.term)
             return
         if self._contradiction is not None:
             if matches and message.previous + len(message.entries) >= replica.commit:
                 self._contradiction = None  # Both logs are equal up to this member's commit index.
             elif self._contradiction[:2] == (peer, message.term):
                 # Without an answer it goes on to send what lies behind this log.
-                if _has_quorum(message):
-                    self.note_contradiction(peer, message.term)
+                self.refused += 1
+                self.note_contradiction(peer, message.term)
                 return
         self.elections.heard(replica.now_ms)
         if replica.installing or not is_known or not matches:
@@ -151,18 +139,23 @@ class Follower:
         return True
 
     def note_contradiction(self, peer: int, term: int) -> None:
-        """Note a leader whose quorum committed something else than this member did.
+        """Note a leader that lacks what this member has committed.
 
-        One message proves nothing. But if that leader goes on for `CONTRADICTED_ELECTIONS`
-        election timeouts and no other is heard, either the quorum lost what this member holds, or
-        this member holds what was never committed: it must stop serving.
+        One message proves nothing. But if that member goes on for `CONTRADICTED_ELECTIONS`
+        election timeouts and no other is heard, the two have different histories. Its term does
+        not matter: a leader that this member refuses may resign and be elected again without end.
         """
-        now_ms = self.replica.now_ms
-        if self._contradiction is None or self._contradiction[:2] != (peer, term):
-            self._contradiction = peer, term, now_ms
-        since_ms = self._contradiction[2]
+        now_ms = since_ms = self.replica.now_ms
+        if self._contradiction is not None and self._contradiction[0] == peer:
+            since_ms = self._contradiction[2]
+        self._contradiction = peer, term, since_ms
         if now_ms - since_ms >= CONTRADICTED_ELECTIONS * self.replica.config.timing.election_ms:
-            self.is_contradicted = True
+            self.is_contradicted, self.rival = True, peer
+
+    def forget_rival(self, peer: int) -> None:
+        """Forget what came over a link that has closed: the next greeting judges that member."""
+        if peer == self.rival:
+            self.is_contradicted, self.rival = False, 0
 
     def _refers_back(self, peer: int, message: AppendEntries, *, is_known: bool) -> None:
         """Follow the leader but reject its entries, with a hint where the logs may match."""

@@ -331,12 +331,12 @@ class Replicator(Protocol):
 
     @property
     def is_contradicted(self) -> bool:
-        """Whether a quorum has committed something else than this member: it must not serve."""
+        """Whether `rival` leads without what this member has committed: another history."""
         ...
 
     @property
     def rival(self) -> int:
-        """The member that last claimed to lead in a term that has another leader; 0 for none."""
+        """A linked member that contradicts this one, or leads in another's term; 0 for none."""
         ...
 
     @property

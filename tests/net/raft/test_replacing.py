@@ -98,7 +98,7 @@ def test_a_contradicted_member_stops_while_the_leader_goes_on_writing() -> None:
     assert two.applied == one.applied
 
 
-def test_a_leader_that_commits_nothing_contradicts_no_member() -> None:
+def test_a_leader_that_soon_gives_way_to_another_contradicts_no_member() -> None:
     world = RaftWorld(3)
     one, two, three = world.members.values()
     world.judge_applied = lambda *_: None  # type: ignore[method-assign]  # its disk is made up
@@ -117,3 +117,22 @@ def test_a_leader_that_commits_nothing_contradicts_no_member() -> None:
     for member in (one, two):
         assert member.engine is not None
         assert not member.engine.is_contradicted
+
+
+def test_a_leader_that_is_refused_and_elected_again_without_end_is_a_contradiction() -> None:
+    world = RaftWorld(3)
+    one, two, three = world.members.values()
+    world.judge_applied = lambda *_: None  # type: ignore[method-assign]  # its disk is made up
+    world.elect(one)
+    world.propose(one, b"a")
+    world.run(300)
+    two.crash()
+    three.crash()
+    last = three.disk.entries[-1]
+    three.disk.entries[-1] = Entry(last.index, last.term + 1, b"other")
+    three.disk.hard = HardState(last.term + 1, 0, last.index)
+    three.disk.applied_index = last.index
+    three.start()
+    world.run(20_000)
+    assert one.engine is not None
+    assert (one.engine.is_contradicted, one.engine.rival) == (True, 3)
