@@ -293,13 +293,15 @@ def _is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> 
 
 def _is_old_copy(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
     """Whether a directory has lost something that the judge knew of before its challenge."""
+    if claim.is_sole_voter and claim.last_index < outlook.committed:
+        return True  # Without its only voter a cluster commits nothing.
+    if met is not None and met.incarnation != claim.incarnation:
+        return False  # Another directory than the one that acknowledged.
     # In a later term another leader may have truncated entries that this one never committed.
     is_kept = claim.term <= outlook.term_before or claim.last_index < outlook.committed
     if claim.last_index < outlook.acknowledged and is_kept:
         return True
-    if claim.is_sole_voter and claim.last_index < outlook.committed:
-        return True  # Without its only voter a cluster commits nothing.
-    if met is None or met.incarnation != claim.incarnation or met.life in claim.lives:
+    if met is None or met.life in claim.lives:
         return False
     # It lacks a start that this member saw. If a quorum has accepted it and it has caught up, it
     # has all that the cluster has, and a refusal would only cost a link.
