@@ -430,7 +430,9 @@ class Greeter:
             self._note(hello, claim, outlook, (mine, theirs), doubt)
         if own.standing != Standing.EMPTY:
             self._heard.clear()
-        elif len(self._heard) < STRANGERS_MAX or claim.lineage in self._heard:
+        elif not claim.is_given_up and (
+            len(self._heard) < STRANGERS_MAX or claim.lineage in self._heard
+        ):
             self._heard[claim.lineage] = max(claim.applied_index, self._heard.get(claim.lineage, 0))
         if self._asks and not is_stranger and is_answer(claim, theirs):
             self._answered.add(peer)
