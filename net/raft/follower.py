@@ -69,7 +69,7 @@ class Follower:
         replica, log = self.replica, self.replica.log
         decisions = replica.decisions
         if peer != replica.leader and replica.leader and message.term == replica.term:
-            # INV-ONE-LEADER-PER-TERM: a voter has lost its disk's memory of a vote, or a copy leads.
+            # INV-ONE-LEADER-PER-TERM: a voter has lost its vote with its disk, or a copy leads.
             self.refused += 1
             self.rival = peer
             return

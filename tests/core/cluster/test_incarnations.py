@@ -2,6 +2,7 @@
 
 import pytest
 
+from core.cluster.conduct import Doubt, doubt_after
 from core.cluster.incarnations import (
     NO_MEMBER,
     Claim,
@@ -68,6 +69,9 @@ CASES = {
     "one that went on though an entry here replaces it, which was never committed": (
         outlook(replaced_at=60), claim(applied_index=61), None, COUNTS,
     ),
+    "the same, as the leader that will truncate that entry": (
+        outlook(replaced_at=60, own={"leader": 0}), claim(**CURRENT | {"leader": 2}), None, COUNTS,
+    ),
     "a successor that still replays the log": (
         outlook(at=40, replaced_at=40), claim(UNNAMED), Met(199, 7), COUNTS,
     ),
@@ -109,12 +113,24 @@ CASES = {
     ),
     "the same, caught up with a quorum": (outlook(), claim(**CURRENT), Met(200, 9), COUNTS),
     "the same, to a leader": (outlook(leads=True), claim(**CURRENT), Met(200, 9), OUTDATED),
+    "the same, caught up with a deposed leader": (
+        outlook(term_before=4, own={"term": 4}), claim(**CURRENT), Met(200, 9), OUTDATED,
+    ),
     "a log as long as acknowledged": (outlook(**LEADS), claim(), None, COUNTS),
     "a log that lost acknowledged entries": (
         outlook(**LEADS), claim(last_index=19), None, OUTDATED,
     ),
     "a log that a later leader has truncated": (
         outlook(**LEADS), claim(last_index=19, term=4), None, COUNTS,
+    ),
+    "no leader truncates what is committed": (
+        outlook(**LEADS, committed=20), claim(last_index=19, term=4), None, OUTDATED,
+    ),
+    "an empty directory has acknowledged nothing": (
+        outlook(named=199, **LEADS), claim(EMPTY), Met(199, 7), WAITS,
+    ),
+    "a follower that has missed the loss of its vote, to the only voter": (
+        outlook(own=SOLE), claim(has_leader=True, term=3), None, COUNTS,
     ),
     "an only voter behind what is committed": (
         outlook(committed=21), claim(**SOLE), None, OUTDATED,
@@ -131,6 +147,9 @@ CASES = {
     "a log that names this member otherwise": (outlook(), claim(names_you=(100, 6)), None, FORKED),
     "one that this log names otherwise": (outlook(named=199), claim(), None, FORKED),
     "one that was found to be foreign": (outlook(is_foreign=True), claim(), None, FORKED),
+    "the same, once both have caught up with one leader": (
+        outlook(is_foreign=True), claim(**CURRENT), None, COUNTS,
+    ),
     "a first member that began alone": (outlook(), claim(began_alone=True), None, FORKED),
     "the cluster, to that member": (outlook(begins_alone=True), claim(), None, FORKED),
     "the same, before its first election": (
@@ -177,6 +196,13 @@ APPLICANTS = {
 def test_who_may_replace_a_directory(name: str) -> None:
     knows, said, verdict, incarnation = APPLICANTS[name]
     assert applicant(knows, said, verdict) == incarnation
+
+
+def test_a_lone_founder_is_an_old_copy_if_the_other_cluster_names_its_directory() -> None:
+    alone = outlook(begins_alone=True)
+    claims = claim(), claim(names_you=(99, 5))
+    doubts = [doubt_after(Doubt.NONE, alone, each, FORKED, FORKED) for each in claims]
+    assert doubts == [Doubt.OUTDATED, Doubt.BESIDE]
 
 
 def test_a_link_ends_once_the_table_names_another_directory_than_its_greeting() -> None:

@@ -248,6 +248,18 @@ def test_another_history_stays_one_when_the_logs_no_longer_show_it() -> None:
     assert (world.nodes[3].linked, other.greeter.refuses_clients) == (set(), True)
 
 
+def test_a_contradiction_makes_only_the_leader_that_sent_it_foreign() -> None:
+    world = MeshWorld(3)
+    *_, three = (greets(world, each, NAMED[each], applied(each, NAMED)) for each in NAMED)
+    world.run(3_000)
+    cast(SimpleNamespace, three.greeter.driver.engine).rival = 1
+    world.nodes[3].mesh.contradicted()
+    world.nodes[3].mesh.end(2, "to greet again")
+    cast(SimpleNamespace, three.greeter.driver.engine.role).leader = 0
+    world.run(5_000)
+    assert (world.nodes[3].linked, matters(three)) == ({2}, {1: Matter.TWO_HISTORIES})
+
+
 def test_landmarks_are_stored_once_the_journal_drops_them() -> None:
     told = greets(MeshWorld(1), 1, 101, driver := applied(1, NAMED))
     driver.engine.landmarks = ((1, 1), (9, 1), (10, 2))  # type: ignore[misc]
