@@ -8,7 +8,7 @@ does better. It steps aside once a majority without it has long had what it stil
     LEFT_BEHIND              RECOVERING   that no longer holds
     RECOVERING, for one      SLOW         a write is late: older than an election timeout
       election timeout,      HUNG         a write is older than a request may become
-      or any other           KEEPS_UP     no write was late for an election timeout
+      or any other           KEEPS_UP     no write was late for as long as the last one took
 
 The driver looks at each tick, so a write costs nothing here.
 """
@@ -48,7 +48,7 @@ class DiskDelay:
     """The state of the journal's disk. Owned by the driver."""
 
     __slots__ = (
-        "_behind_ms", "_clock_ms", "_election_ms", "_late_ms", "_looked_ms", "_request_ms",
+        "_behind_ms", "_clock_ms", "_election_ms", "_looked_ms", "_request_ms", "_slow_until_ms",
         "_syncs", "_writes", "state",
     )  # fmt: skip
 
@@ -61,8 +61,9 @@ class DiskDelay:
         self._looked_ms = 0
         self._clock_ms = 0
         """A clock that stops while the process is paused; the other times are its own."""
-        self._late_ms = self._behind_ms = -self._election_ms
-        """When a write was last late, and when last left behind."""
+        self._behind_ms = -self._election_ms
+        """When a write was last left behind."""
+        self._slow_until_ms = 0
 
     @property
     def waited_ms(self) -> int:
@@ -97,16 +98,17 @@ class DiskDelay:
     def _next_state(self) -> DiskState:
         clock_ms, waited_ms = self._clock_ms, self.waited_ms
         if waited_ms >= self._election_ms:
-            self._late_ms = clock_ms
             if self._is_left_behind():
                 self._behind_ms = clock_ms
                 return DiskState.LEFT_BEHIND
+            # A candidate on an equally slow disk needs this long for its votes: do not disturb it.
+            patience_ms = min(waited_ms, self._request_ms)
+            self._slow_until_ms = max(self._slow_until_ms, clock_ms + patience_ms)
         if clock_ms - self._behind_ms < self._election_ms:
             return DiskState.RECOVERING
         if waited_ms >= self._request_ms:
             return DiskState.HUNG
-        is_slow = clock_ms - self._late_ms < self._election_ms
-        return DiskState.SLOW if is_slow else DiskState.KEEPS_UP
+        return DiskState.SLOW if clock_ms < self._slow_until_ms else DiskState.KEEPS_UP
 
     def _is_left_behind(self) -> bool:
         """Whether the others were much quicker with the oldest write, or a whole request ahead."""

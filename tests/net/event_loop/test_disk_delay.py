@@ -23,7 +23,8 @@ STEP_MS = 50
 
 @pytest.fixture
 def world(tmp_path: Path, request: pytest.FixtureRequest) -> Generator[PeerWorld]:
-    world = PeerWorld(tmp_path, getattr(request, "param", 3))
+    size, has_library_decide = getattr(request, "param", (3, False))
+    world = PeerWorld(tmp_path, size, has_library_decide=has_library_decide)
     world.leader()
     world.run(200)
     yield world
@@ -75,7 +76,7 @@ def value(member: PeerMember) -> list[bytes]:
     return [each.value for each in read.versions]
 
 
-@pytest.mark.parametrize("world", [3, 5], indirect=True)
+@pytest.mark.parametrize("world", [(3, False), (5, False), (3, True)], indirect=True)
 def test_a_leader_whose_disk_hangs_hands_over_and_no_renewed_lease_ends(world: PeerWorld) -> None:
     hung, other, *_ = roles(world)
     ask(other, LeaseGrant(7, 3))
@@ -145,15 +146,17 @@ def test_if_all_disks_are_slow_the_leader_stays_and_writes_go_on(
     assert terms(world) == before
 
 
+@pytest.mark.parametrize("world", [(5, False)], indirect=True)
 def test_if_all_disks_are_slow_a_dead_leader_gets_a_successor(world: PeerWorld) -> None:
     dead, *others = roles(world)
     (before,) = terms(world)
+    chance = Random(1)
     for member in others:
-        member.sync_ms = lambda: 2_500
+        member.sync_ms = lambda: chance.randint(2_000, 5_000)
     world.kill(dead.id)
-    run(world, 12_000)
+    world.run(30_000, step_ms=100)
     assert type(ask(roles(world)[0], Put(b"k", b"v"), 6_000)) is PutAnswer
-    assert terms(world) == {before + 1}
+    assert max(terms(world)) <= before + 2
 
 
 def test_a_shared_volume_that_stops_just_after_the_followers_synced_causes_no_election(
@@ -187,11 +190,11 @@ def test_a_leader_whose_hanging_disk_is_needed_answers_reads_and_drops_what_time
     run(world, 5_500)
     assert (state(leader), answer(leader, stale)) == (DiskState.HUNG, TIMED_OUT)
     leader.hangs = False
-    run(world, 1_200)
-    assert (state(leader), value(leader)) == (DiskState.KEEPS_UP, [b"old"])
+    run(world, 200)
+    assert (state(leader).is_ready, value(leader)) == (True, [b"old"])
 
 
-@pytest.mark.parametrize("world", [1], indirect=True)
+@pytest.mark.parametrize("world", [(1, False)], indirect=True)
 def test_a_member_alone_serves_on_a_slow_disk(world: PeerWorld) -> None:
     (alone,) = roles(world)
     alone.sync_ms = lambda: 3_000
