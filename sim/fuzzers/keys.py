@@ -144,9 +144,13 @@ class KeysFuzzer(CoreFuzzer):
         due = _outcome(lambda: self._oracle.call("", request))
         if isinstance(command, ops.Txn):
             # Only the member whose client waits reads a transaction's ranges.
-            (proposal,) = only(Propose, self.step(inputs.CommandReceived(0, command, 0)))
-            same("INV-CODEC-EXACT", codec.decode(proposal.payload).command, command)
-            self._compare(answers_in(self.commit(proposal.payload))[0], due)
+            effects = self.step(inputs.CommandReceived(0, command, 0))
+            for (number,) in only(ReadIndex, effects):  # NOSPACE refuses as of a linearizable read.
+                effects = self.step(inputs.ReadReady(number, self.state.applied_index))
+            for proposal in only(Propose, effects):
+                same("INV-CODEC-EXACT", codec.decode(proposal.payload).command, command)
+                effects = self.commit(proposal.payload)
+            self._compare(answers_in(effects)[0], due)
         else:
             self._compare(command if isinstance(command, Failure) else self.apply(command)[0], due)
 
