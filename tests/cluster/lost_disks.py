@@ -3,6 +3,7 @@
     python -m tests.cluster.lost_disks                    20 runs of this build, some 40 minutes
     python -m tests.cluster.lost_disks etcd:PATH          the same of an etcd, or trine:CHECKOUT
     python -m tests.cluster.lost_disks --runs 3           three of the 20 runs
+    python -m tests.cluster.lost_disks --parallel 3       three runs at a time
 
 The members have all connected to each other before. In an order such as `cbabca` the first
 occurrence of a letter is a SIGKILL of that member, the second its start by the unchanged command;
@@ -19,6 +20,7 @@ import threading
 import time
 from argparse import ArgumentParser, RawDescriptionHelpFormatter
 from collections.abc import Generator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import permutations
 from pathlib import Path
@@ -50,7 +52,8 @@ WHOLE_S = 60.0
 REFUSALS = 3
 """A member that exits this often while all others are up needs an operator's command."""
 ASK_S = 1.0
-PAUSE_S = 0.01
+RATE = 100
+"""The most writes a second of each client."""
 
 
 @define(eq=False)
@@ -59,6 +62,7 @@ class Writers:
 
     endpoints: Sequence[str]
     prefix: str
+    rate: int = RATE
     acknowledged: dict[bytes, bytes] = field(factory=dict[bytes, bytes])
     _over: threading.Event = field(factory=threading.Event)
     _threads: list[threading.Thread] = field(factory=list[threading.Thread])
@@ -83,7 +87,7 @@ class Writers:
     def _write(self, member: int) -> None:
         connection, number = BlockingClient(self.endpoints[member]), 0
         try:
-            while not self._over.wait(PAUSE_S):
+            while not self._over.wait(1 / self.rate):
                 number += 1
                 key, value = f"{self.prefix}/{member}/{number}", token_hex(4)
                 if isinstance(connection.ask(Put(key, value), ASK_S), PutDone):
@@ -118,6 +122,7 @@ class Stage:
     """One cluster whose members are killed and started."""
 
     machines: Machines
+    rate: int = RATE
     is_usable: bool = True
     """Whether another order can run: all three members vote."""
     _up: set[int] = field(factory=lambda: set(range(SIZE)))
@@ -132,7 +137,7 @@ class Stage:
         self._played += 1
         members = {LOSER: loser, "a": (loser + 1) % SIZE, "c": (loser + 2) % SIZE}
         endpoints = [self.machines.client_endpoint(number) for number in range(SIZE)]
-        writers = Writers(endpoints, f"{self._played}")
+        writers = Writers(endpoints, f"{self._played}", self.rate)
         writers.begin()
         try:
             writers.flow()
@@ -214,7 +219,7 @@ class Stage:
 
 
 @contextmanager
-def formed(server: Server, directory: Path) -> Generator[Stage]:
+def formed(server: Server, directory: Path, rate: int = RATE) -> Generator[Stage]:
     """Form a cluster whose members have all connected to each other; end it after the body."""
     registry = Registry(token_hex(3), directory / "registry")
     network = Loopback(SIZE)
@@ -224,18 +229,18 @@ def formed(server: Server, directory: Path) -> Generator[Stage]:
         machines.form()
         if not wait_until(lambda: is_settled(machines), WHOLE_S):
             raise ClusterError("the cluster does not form")
-        yield Stage(machines)
+        yield Stage(machines, rate)
     finally:
         machines.close()
         registry.close()
 
 
-def run(server: Server, orders: Sequence[str]) -> Generator[Outcome]:
+def run(server: Server, orders: Sequence[str], rate: int = RATE) -> Generator[Outcome]:
     """Run orders one after another on one cluster; start a new one where that cannot go on."""
     left = list(orders)
     while left:
         place = TemporaryDirectory(prefix="lost-disks-")
-        with place as directory, formed(server, Path(directory)) as stage:
+        with place as directory, formed(server, Path(directory), rate) as stage:
             while left and stage.is_usable:
                 yield stage.play(left.pop(0))
 
@@ -264,14 +269,26 @@ def main() -> int:
     words = ArgumentParser(description=__doc__, formatter_class=RawDescriptionHelpFormatter)
     words.add_argument("server", nargs="?", default="trine", help="trine, etcd:PATH")
     words.add_argument("--runs", type=int, default=RUNS, help=f"how many of the {RUNS} runs")
+    words.add_argument("--parallel", type=int, default=1, help="runs at the same time")
+    words.add_argument("--rate", type=int, default=RATE, help="writes a second of each client")
     asked = words.parse_args()
     server = server_of(asked.server)
     assert not isinstance(server, Endpoints), "members are killed: name a server to be started"
     outcomes: list[Outcome] = []
-    for number in range(asked.runs):
-        for outcome in run(server, share(number)):
+    is_interrupted = threading.Event()
+
+    def play(number: int) -> None:
+        for outcome in run(server, share(number), asked.rate):
             outcomes.append(outcome)
             print(f"{number + 1:3}  {outcome}", flush=True)
+            if is_interrupted.is_set():
+                return
+
+    with ThreadPoolExecutor(asked.parallel) as pool:
+        try:
+            list(pool.map(play, range(asked.runs)))
+        finally:
+            is_interrupted.set()  # After an error or Ctrl-C, each run ends with its order.
     print(summary(outcomes))
     return int(any(each.lost or each.differing or each.back_s is None for each in outcomes))
 
