@@ -238,7 +238,7 @@ def replay(
         status=status,
         html=html,
         say=click.echo,
-        command=_again(seed_or_plan, tier) if seed_or_plan.endswith(".jsonl") else "",
+        command=_again(seed_or_plan, tier, _tier(seed_or_plan, overrides)),
     )
     sys.exit(EXIT_VERDICT if found else 0)
 
@@ -468,9 +468,11 @@ def _plan(
     return without(plan, off) if off else plan
 
 
-def _again(path: str, tier: int) -> str:
-    """Return the command that replays a saved plan."""
-    return f"trine sim replay {path} --trace" + (f" --tier {tier}" if tier != 1 else "")
+def _again(seed_or_plan: str, tier: int, usual_tier: int) -> str:
+    """Return the command that replays a run; "" if the report's own, by its seed, does that."""
+    if tier == usual_tier and not seed_or_plan.endswith(".jsonl"):
+        return ""
+    return f"trine sim replay {seed_or_plan} --trace" + f" --tier {tier}" * (tier != usual_tier)
 
 
 def _refuse(command: str, sentence: str) -> NoReturn:

@@ -69,8 +69,8 @@ class Files(Protocol):
         """Open a member's store with another program, read it and close it."""
         ...
 
-    def rot(self, member: int, *, at_permille: int, bit: int) -> bool:
-        """Flip a bit in the store of a running member. Returns False if it does not serve."""
+    def rot(self, member: int, file: str, *, at_permille: int, bit: int) -> bool:
+        """Flip a bit in a file of a running member. Returns False if it does not serve."""
         ...
 
     def certify(self, member: int, holder: int) -> None:

@@ -99,7 +99,8 @@ class Lasting:
         files, given, member = self._cluster.files, self._given, self._given.member()
         if files is None:
             return False
-        done = files.rot(member, at_permille=given.number("at_permille"), bit=given.number("bit"))
+        place, bit = given.number("at_permille"), given.number("bit")
+        done = files.rot(member, given.word("file"), at_permille=place, bit=bit)
         return done and self._happened([member])
 
     def _stop(self) -> bool:

@@ -2,7 +2,7 @@
 
 A scenario fixes the shape of the cluster and the kind of its faults. The seed draws the rest:
 members, times, sizes, the workload, and mild faults beside them. `sim.generation.variety` gives
-scenarios to every second seed of a batch, in turn.
+scenarios to about every second seed of a batch, in turn.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -61,23 +61,23 @@ def with_scenario(seed: int, options: Options, items: list[Item]) -> list[Item]:
 
 def _lossy_links(chance: Random, options: Options) -> Iterator[Item]:
     """Connections break again and again amid writes, and are made anew while packets are lost."""
-    yield _load(_UP_MS, options.duration_ms - _UP_MS, every_ms=chance.choice((30, 60)))
-    for member in chance.sample(range(options.members), options.members // 2 + 1):
-        time_ms = _UP_MS + chance.randrange(1_000)
-        percent, left_ms = chance.choice((2, 10, 20)), options.duration_ms - time_ms
-        yield _fault(time_ms, "packet_loss", member=member, percent=percent, ms=left_ms)
-        yield _fault(time_ms, "slow_greetings", member=member, delay_ms=3_000, ms=left_ms)
+    yield _load(_UP_MS, options.duration_ms - _UP_MS, every_ms=chance.choice((60, 100)))
+    lossy, left_ms = chance.randrange(options.members), options.duration_ms - _UP_MS
+    yield _fault(_UP_MS, "packet_loss", member=lossy, percent=chance.randint(5, 30), ms=left_ms)
+    yield _fault(_UP_MS, "slow_greetings", member=LEADER, delay_ms=4_000, ms=left_ms)
+    for member in range(options.members):
+        time_ms = _UP_MS + chance.randrange(3_000)
         while time_ms < options.duration_ms:
-            if chance.random() < 0.3:
+            if chance.random() < 0.3 and member == lossy:
                 away_ms = chance.randint(4_000, 5_000)
                 yield _fault(time_ms, "isolate", member=member, ms=away_ms)
                 time_ms += away_ms
             else:
                 ends: list[Json] = [member, LEADER]
                 chance.shuffle(ends)
-                what = chance.choice(("reset", "connection_forgotten"))
+                what = chance.choice(("reset", "reset", "connection_forgotten"))
                 yield Item(time_ms, "fault", 0, what, {"from": ends[0], "to": ends[1]})
-            time_ms += chance.randint(1_000, 3_000)
+            time_ms += chance.randint(2_000, 4_000)
 
 
 def _majority_lost(chance: Random, options: Options) -> Iterator[Item]:
@@ -169,9 +169,14 @@ def _rot(chance: Random, options: Options) -> Iterator[Item]:
     for member in range(options.members):
         yield _fault(time_ms + 2_400, "snapshot", member=member)
     member = LEADER if chance.random() < 0.7 else away + 1
-    for _ in range(3):  # Many pages are written again, or are newer in the WAL.
-        at_ms, place = time_ms + chance.randint(2_600, 3_000), chance.randrange(1_000)
-        yield _fault(at_ms, "live_rot", member=member, at_permille=place, bit=chance.randrange(8))
+    file = chance.choice(("store", "store", "journal"))
+    for _ in range(3):  # Many places are unused, or are written again.
+        yield _fault(
+            time_ms + chance.randint(2_600, 3_000), "live_rot", member=member, file=file,
+            at_permille=chance.randrange(1_000), bit=chance.randrange(8),
+        )  # fmt: skip
+    # By now the files must be whole again.
+    yield _fault(options.duration_ms - 500, "crash_all", down_ms=100, apart_ms=1, survival="all")
 
 
 def _idle_entries(chance: Random, options: Options) -> Iterator[Item]:
@@ -203,7 +208,7 @@ SCENARIOS: Final[Mapping[str, Scenario]] = {
     "lossy_links": Scenario(
         _lossy_links,
         {"members": (3, 5, 5), "duration_ms": (22_000,)},
-        ("message", "clock", "process", "operations"),
+        ("message", "clock", "process"),
     ),
     "majority_lost": Scenario(
         _majority_lost, {"members": (3, 3, 5), "duration_ms": (21_000,)}, ("client",)
@@ -234,9 +239,14 @@ SCENARIOS: Final[Mapping[str, Scenario]] = {
         {"members": (4, 5, 5), "voters": (3,), "stand_bys": (1, 3), "duration_ms": (19_000,)},
         tiers=(2,),
     ),
-    "rot": Scenario(_rot, {"members": (3,), "duration_ms": (9_000,)}, tiers=(2,)),
+    "rot": Scenario(
+        _rot, {"members": (3,), "duration_ms": (14_000,), "verify_ms": (2_000,)}, tiers=(2,)
+    ),
     "idle_entries": Scenario(
         _idle_entries,
-        {"members": (1, 3), "duration_ms": (9_000,), "link_ms": (1,), "operations": (0,)},
+        {
+            "members": (1, 3), "duration_ms": (9_000,), "link_ms": (1,), "operations": (0,),
+            "snapshot_entries": (0,), "log_bytes": (256 << 10,),
+        },
     ),
-}
+}  # fmt: skip

@@ -5,7 +5,7 @@ member runs alone: they are quick, and a failure that only Raft plans show is on
 plan in forty has a store of some thousand keys. An option or planted bug that is given fixes both.
 
 Most plans also get some extras (`sim.generation.extras`) and fuzzers, and half of them small
-slices. Every second seed has a scenario (`sim.generation.scenarios`) in place of these.
+slices. About every second seed has a scenario (`sim.generation.scenarios`) in place of these.
 """
 
 from collections.abc import Mapping
@@ -38,13 +38,27 @@ _COPIES: Final = 0.25
 _FUZZERS: Final = {
     "raft": 1.0, "keys": 0.5, "watches": 0.4, "requests": 0.5, "leases": 0.6, "members": 0.8,
     "users": 0.3, "tables": 0.15, "hashes": 0.2, "compactor": 0.3, "journal": 0.25, "store": 0.25,
-    "follower": 0.8, "alone": 0.2,
+    "follower": 0.8, "alone": 0.2, "peers": 0.6,
 }  # fmt: skip
 """Share of tier 1's plans with each fuzzer. All plans of tier 2 have the two of files."""
 _SLICES: Final = (0, 0, 0, 2, 3, 8)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
-_IN_BATCHES: Final = ("all_stop", "hanging_disk")
-"""The scenarios that batches draw, in turn."""
+_TURNS: Final = (
+    "lossy_links", "majority_lost", "growth", "failed_starts", "old_only_voter", "hanging_disk",
+    "lossy_links", "all_stop", "slow_snapshots", "rot", "idle_entries",
+)  # fmt: skip
+"""The scenarios in the order in which a batch draws them. Twice the one that depends on luck."""
+_PERIOD: Final = 2 * len(_TURNS) + 1
+"""A prime, since other limits of a run depend on remainders of its seed too."""
+_NOT_YET: Final = {
+    "lossy_links",
+    "majority_lost",
+    "growth",
+    "failed_starts",
+    "old_only_voter",
+    "slow_snapshots",
+    "idle_entries",
+}
 _WHOLE_EVERY: Final = 7
 """One in so many seeds runs whole members, beside those whose scenario needs them."""
 
@@ -63,9 +77,11 @@ def with_drawn_scenario(seed: int, given: Mapping[str, Json], *, tier: int) -> d
 
 
 def _scenario_of(seed: int, given: Mapping[str, Json]) -> str:
-    """Any option but a Raft engine rules scenarios out, since they choose their own."""
-    is_free = given.keys() <= {"engine"} and given.get("engine", "raft") in RAFT_ENGINES
-    return _IN_BATCHES[seed // 2 % len(_IN_BATCHES)] if is_free and seed % 2 else ""
+    """Most options rule scenarios out, since they choose their own."""
+    is_free = given.keys() <= {"engine", "fuzzers", "key_rotation_ms"}
+    turn, is_turn = divmod(seed % _PERIOD, 2)
+    is_drawn = is_turn and is_free and given.get("engine", "raft") in RAFT_ENGINES
+    return _TURNS[turn] if is_drawn and _TURNS[turn] not in _NOT_YET else ""
 
 
 def varied(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:

@@ -20,7 +20,7 @@ EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections", "copies")
 """What a plan can have beside its workload and its faults: `sim.generation.extras`."""
 FUZZERS: Final = (
     "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
-    "compactor", "follower", "alone", "journal", "store",
+    "compactor", "follower", "alone", "journal", "store", "peers",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"
@@ -71,6 +71,10 @@ class Options:
     """One of `sim.generation.scenarios`; "": none."""
     lives_max: int = field(default=0, kw_only=True)
     """How many of its starts a member names in a greeting; 0: as shipped."""
+    verify_ms: int = field(default=0, kw_only=True)
+    """Tier 2: interval at which members verify their files; 0: as shipped, so never in a run."""
+    log_bytes: int = field(default=0, kw_only=True)
+    """Growth of the log after which members cut it, which is then checked; 0: as shipped."""
     slices: int = field(default=0, kw_only=True)
     """Keys, rows or revisions in a slice of long work (`sim.runs.slices`); 0: as shipped."""
     operations: int = 300

@@ -1,5 +1,8 @@
 """A planted bug for each fuzzer. A cluster hides these behind its retries, or never meets them."""
 
+# Planted bugs use internals of the product.
+# pyright: reportPrivateUsage=false
+
 from collections.abc import Callable, Generator, Sequence
 
 from core.apply import management
@@ -13,6 +16,8 @@ from core.requests.leader_requests import ForwardedRequests
 from core.requests.long_reads import LongReads
 from core.watch.hub import WatchHub
 from net.journal import recovery
+from net.peers.connection import PeerConnection
+from net.peers.mesh import Mesh
 from net.raft.local import LocalEngine
 from net.raft.log import RaftLog
 from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
@@ -168,4 +173,20 @@ def starts_trust_the_page_cache() -> Generator[None]:
 def names_of_copies_are_not_synced() -> Generator[None]:
     """A backup or defragmented store is reported before its name is durable."""
     with swapped(files, "sync_parent", _nothing):
+        yield
+
+
+@_found_by("peers")
+def replaced_connections_are_not_reported() -> Generator[None]:
+    """A newer connection takes a link over, and the member does not hear that messages are lost."""
+    opened = Mesh.opened
+
+    def seamless(mesh: Mesh, connection: PeerConnection) -> None:
+        peer = mesh._peers.get(connection.peer)
+        if peer is not None and peer.connection is not None:
+            before, peer.connection = peer.connection, None
+            before.close("replaced by a newer connection")
+        opened(mesh, connection)
+
+    with swapped(Mesh, "opened", seamless):
         yield

@@ -35,9 +35,11 @@ from sim.histories.ops import (
 from sim.plans.fault_kinds import (
     ELECTION_FAULTS,
     FAULT_KINDS,
+    LINK_FAULTS,
     OPERATOR_FAULTS,
     OPERATOR_FILES,
     ROLE_FAULTS,
+    SCENARIO_FAULTS,
     WHOLE_MEMBER_FAULTS,
 )
 from sim.plans.plan import RAFT_ENGINES
@@ -170,6 +172,10 @@ _MEMBERS: Final = (
     Mark("member promoted", "a learner became a voter", ("INV-CHANGE-FITS",)),
     Mark("member demoted", "a voter became a stand-by or a spare", ("INV-CHANGE-FITS",)),
     *(Mark(f"fault {kind.name}", kind.meaning) for kind in (*ROLE_FAULTS, ELECTION_FAULTS[0])),
+    *(
+        Mark(f"fault {kind.name}", kind.meaning, tier=2 if kind.name in ("live_rot", "stop") else 1)
+        for kind in (*LINK_FAULTS, *SCENARIO_FAULTS)
+    ),
     Mark("member whole again", "a member that lost its disk has its log and vote again",
          ("INV-INCARNATION-COUNTED",)),
     *(

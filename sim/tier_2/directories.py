@@ -33,7 +33,7 @@ from sim.environment.vfs import SimVfs
 from sim.environment.wires import Wires
 from sim.plans.plan import Options
 from sim.tier_2.log import CommonLog
-from sim.tier_2.machine import Machine
+from sim.tier_2.machine import SUFFIXES, Machine
 from sim.tier_2.platform import DATA
 
 _SNAPSHOT = "snapshot"
@@ -206,12 +206,16 @@ class Directories2:
         finally:
             vfs.unregister()
 
-    def rot(self, member: int, *, at_permille: int, bit: int) -> bool:
-        """Flip a bit in the store of a running member. Returns False if it does not serve."""
+    def rot(self, member: int, file: str, *, at_permille: int, bit: int) -> bool:
+        """Flip a bit in a file of a running member. Returns False if it does not serve."""
         machine = self.machines[member]
         if machine.running is None or not machine.serves:
             return False
-        path = machine.running.opened.driver.store.path
+        driver = machine.running.opened.driver
+        path = driver.store.path
+        if file == "journal":
+            segments = [each for each in machine.disk.paths() if each.endswith(SUFFIXES[file])]
+            path = segments[at_permille % len(segments)]
         offset = at_permille * len(machine.disk.image(path)) // 1000
         machine.disk.flip_bit(path, offset, bit % 8)
         return True

@@ -458,8 +458,10 @@ def configured(options: Options) -> Config:
     """Return the configuration of a member for these options."""
     arguments = ("--name=sim", "--data-dir=/member", "--grpc-keepalive-min-time=1s")
     settings = gather(read_arguments(arguments, ALL_FLAGS), {}, _no_file)
+    config = configure(settings, host="sim")
     return evolve(
-        configure(settings, host="sim"),
+        config,
+        verify_interval_ms=options.verify_ms or config.verify_interval_ms,
         quota_bytes=options.quota_bytes,
         watch_progress_ms=PROGRESS_MS,
         verify_interval_ms=VERIFY_MS if options.scenario == "rot" else 0,
