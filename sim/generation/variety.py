@@ -50,15 +50,7 @@ _TURNS: Final = (
 """The scenarios in the order in which a batch draws them. Twice the one that depends on luck."""
 _PERIOD: Final = 2 * len(_TURNS) + 1
 """A prime, since other limits of a run depend on remainders of its seed too."""
-_NOT_YET: Final = {
-    "lossy_links",
-    "majority_lost",
-    "growth",
-    "failed_starts",
-    "old_only_voter",
-    "slow_snapshots",
-    "idle_entries",
-}
+_NOT_YET: Final = {"slow_snapshots", "idle_entries"}
 _WHOLE_EVERY: Final = 7
 """One in so many seeds runs whole members, beside those whose scenario needs them."""
 

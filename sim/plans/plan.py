@@ -70,7 +70,7 @@ class Options:
     scenario: str = field(default="", kw_only=True)
     """One of `sim.generation.scenarios`; "": none."""
     lives_max: int = field(default=0, kw_only=True)
-    """How many of its starts a member names in a greeting; 0: as shipped."""
+    """Tier 2: how many of its starts a member names in a greeting; 0: as shipped."""
     verify_ms: int = field(default=0, kw_only=True)
     """Tier 2: interval at which members verify their files; 0: as shipped, so never in a run."""
     log_bytes: int = field(default=0, kw_only=True)

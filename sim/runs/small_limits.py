@@ -1,11 +1,12 @@
 """Lowers the sizes from which the product treats data as much, so that short runs get there."""
 
 from collections.abc import Generator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
+from functools import partial
 
 from core import node
 from core.apply.packs import COMMANDS_MIN
-from core.cluster import incarnations
+from core.cluster.incarnations import LIVES_MAX, kept_lives
 from core.mvcc import superseded, writes
 from net.event_loop import driver, store_buffer
 from server.process import incarnation
@@ -41,11 +42,8 @@ def small_limits(seed: int) -> Generator[None]:
 
 @contextmanager
 def few_lives(count: int) -> Generator[None]:
-    """Let members name only so many of their starts; 0: as shipped."""
-    with ExitStack() as stack:
-        for module in (incarnations, incarnation) if count else ():
-            if hasattr(module, "LIVES_MAX"):
-                stack.enter_context(swapped(module, "LIVES_MAX", count))
+    """Let whole members name only so many of their starts; 0: as shipped."""
+    with swapped(incarnation, "kept_lives", partial(kept_lives, count=count or LIVES_MAX)):
         yield
 
 

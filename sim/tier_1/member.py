@@ -261,6 +261,8 @@ class Member:
 
     def _follow_greeter(self) -> None:
         self._services.refuse_clients(NO_LEADER if self.greeter.refuses_clients else None)
+        if self.greeter.refuses_clients:
+            self._end_streams(NO_LEADER.text)
 
     def _begin_again(self, life: int, told_by: Sequence[Contact]) -> None:
         """Delete the data directory, which no longer counts, and join the cluster again."""
@@ -621,6 +623,9 @@ class Member:
 
     def ask(self, asking: Asking) -> None:
         """Process a client's request, as the shipped services decode it."""
+        if self._services.refusal is not None:
+            asking.fail(self._services.refusal)
+            return
         asking.life = self.life
         self._asked[asking] = None
         if isinstance(asking.op, KeepAlive):
@@ -659,6 +664,9 @@ class Member:
 
     def watch(self, watching: Watching, spec: WatchSpec, *, wants_leader: bool) -> None:
         """Process a client's watch request."""
+        if self._services.refusal is not None:
+            watching.lose(self._services.refusal.text)
+            return
         watching.life = self.life
         self._streams[watching.stream] = watching
         self.give(WatchOpened(watching.stream, 0, wants_leader))
@@ -687,10 +695,13 @@ class Member:
         """Block clients and break their streams, or unblock them."""
         self.client_holds += 1 if on else -1
         if on and self.is_up:
-            for watching in self._streams.values():
-                watching.lose("the network is cut")
-                self.give(WatchClosed(watching.stream))
-            self._streams.clear()
+            self._end_streams("the network is cut")
+
+    def _end_streams(self, why: str) -> None:
+        for watching in self._streams.values():
+            watching.lose(why)
+            self.give(WatchClosed(watching.stream))
+        self._streams.clear()
 
 
 class _Arrivals:
