@@ -22,11 +22,14 @@ from net.raft import messages
 from net.raft.replicator import RaftInput, RaftOutput
 from sim.audit.durability import DiskRules, Platter
 from sim.audit.keeping import KeepingRules
+from sim.audit.log_size import LogSize
 from sim.audit.quorums import QuorumRules
 from sim.audit.quota import QuotaRules
 from sim.audit.reference import Reference
+from sim.consensus.engines import KEPT_BYTES
 from sim.consensus.raft_checker import RaftChecker, Watched
 from sim.histories.history import Logged
+from sim.plans.plan import Options
 
 _RARE: Final = frozenset((
     inputs.Elected, inputs.Deposed, inputs.Installed, inputs.Lost, inputs.ReadLost, inputs.Refused,
@@ -37,6 +40,7 @@ OBSERVED: Final = _RARE | {inputs.Committed, inputs.CommandReceived}
 _SENT: Final = frozenset(
     ("AppendEntriesResponse", "RequestVote", "RequestVoteResponse", "Heartbeat")
 )
+_USUAL: Final = Options()
 _PROMISE_BYTES: Final = 18
 """An acknowledgement without its stamp. Most repeat the one before, and are not decoded."""
 
@@ -50,20 +54,22 @@ class _Life:
     """Its incarnation, and how often the member had lost data."""
     rules: tuple[DiskRules, QuorumRules] | None = None
     last_sent: tuple[int, bytes] = (0, b"")
+    log: LogSize | None = None
 
 
 class Audit:
     """The checks of one run. Members are machines, numbered from 0."""
 
-    def __init__(self, truth: RaftChecker, *, founders: int = 0, voters_wanted: int = 0) -> None:
+    def __init__(self, truth: RaftChecker, options: Options = _USUAL) -> None:
         self.found: dict[str, tuple[int, str]] = {}
         """For each broken invariant: when it first broke, in µs, and how."""
         self.states: dict[str, int] = {}
         """When a member was first in each state, in ms."""
         self.keeping = KeepingRules(
-            truth, self._report, founders=founders, voters_wanted=voters_wanted
+            truth, self._report, founders=options.members, voters_wanted=options.voters
         )
         self._truth = truth
+        self._log_bytes = options.log_bytes
         self._reference = Reference()
         self._lives: dict[int, _Life] = {}
 
@@ -84,12 +90,15 @@ class Audit:
         disk = DiskRules(me, engine.engine, entries, platter, report)
         quorums = QuorumRules(me, engine.engine, self._truth.entries, report)
         life.rules = disk, quorums
+        log = life.log = LogSize(entries) if self._log_bytes else None
         if before is not None and before.rules is not None and before.directory == directory:
             disk.follow(before.rules[0], bounds.hard_state, bounds.last_index)
 
         def observe(given: Sequence[RaftInput], out: RaftOutput) -> None:
             disk.step(out)
             quorums.step(given, out)
+            if log is not None:
+                log.step(out)
 
         engine.observe = observe
 
@@ -160,7 +169,11 @@ class Audit:
         return check
 
     def end(self, log: Sequence[Logged]) -> None:
-        """Compare what the log's commands changed with the model."""
+        """Compare what the log's commands changed with the model, and check the size of logs."""
+        for number, life in self._lives.items():
+            # A cut leaves `KEPT_BYTES`, and the next is due after `log_bytes`.
+            if life.log is not None and (words := life.log.excess(KEPT_BYTES + self._log_bytes)):
+                self._report(number, "INV-LOG-BOUNDED", words)
         if self._truth.has_one_log:
             for logged, words in self._reference.compare_model(log):
                 place = f"command {logged.position} at index {logged.log_index}"

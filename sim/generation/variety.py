@@ -50,7 +50,6 @@ _TURNS: Final = (
 """The scenarios in the order in which a batch draws them. Twice the one that depends on luck."""
 _PERIOD: Final = 2 * len(_TURNS) + 1
 """A prime, since other limits of a run depend on remainders of its seed too."""
-_NOT_YET: Final = {"slow_snapshots", "idle_entries"}
 _WHOLE_EVERY: Final = 7
 """One in so many seeds runs whole members, beside those whose scenario needs them."""
 
@@ -73,7 +72,7 @@ def _scenario_of(seed: int, given: Mapping[str, Json]) -> str:
     is_free = given.keys() <= {"engine", "fuzzers", "key_rotation_ms"}
     turn, is_turn = divmod(seed % _PERIOD, 2)
     is_drawn = is_turn and is_free and given.get("engine", "raft") in RAFT_ENGINES
-    return _TURNS[turn] if is_drawn and _TURNS[turn] not in _NOT_YET else ""
+    return _TURNS[turn] if is_drawn else ""
 
 
 def varied(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:

@@ -193,6 +193,7 @@ class Member:
                 flush_delay_ms=300,
                 checkpoint_bytes=options.snapshot_entries or NEVER_US,
                 truncate_bytes=NEVER_US,
+                log_bytes=options.log_bytes or Pace().log_bytes,
                 idle_ms=IDLE_MS,
             ),
         )

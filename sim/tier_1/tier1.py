@@ -85,7 +85,7 @@ class Tier1Cluster(Directories1):
         )
         self.provision.rest_us = options.duration_ms * 1000
         self.truth = RaftChecker(world, self._holds, self.provision.changed)
-        self.audit = Audit(self.truth, founders=options.members, voters_wanted=options.voters)
+        self.audit = Audit(self.truth, options)
         self.network.leaving = self.audit.sent
         self.wires = Wires(self.network, kind_of(options))
         self.parcels: list[Rows | None] = []

@@ -90,7 +90,7 @@ class Tier2Cluster(Disks, Directories2):
         )
         self.provision.rest_us = options.duration_ms * 1000
         self.truth = RaftChecker(world, self._holds, self.provision.changed)
-        self.audit = Audit(self.truth, founders=options.members, voters_wanted=options.voters)
+        self.audit = Audit(self.truth, options)
         self._audited: dict[int, Store] = {}
         self.network = Network(
             world, count, delay_us=options.link_ms * 1000, datagrams=options.datagrams
@@ -479,6 +479,7 @@ class Tier2Cluster(Disks, Directories2):
             erase_rows=options.slices or Pace().erase_rows,
             flush_delay_ms=chance.choice((0, 50, 500)),
             checkpoint_bytes=chance.choice((0, 16 << 10, 128 << 10)),
+            log_bytes=options.log_bytes or Pace().log_bytes,
             truncate_bytes=chance.choice((0, 64 << 10, 512 << 10)),
             idle_ms=chance.choice((50, 500, 500, 500, 500, 500, 500, 500)),
         )
