@@ -36,6 +36,7 @@ _CHECKS = {
     ),
     "INV-SOUND-DATA-KEPT": ("durability", "A sound member never gives up its data."),
     "INV-LOG-BOUNDED": ("liveness", "The log is cut when it has grown, whatever it holds."),
+    "INV-ALL-CATCH-UP": ("liveness", "After a scenario all members run, agree and have a leader."),
     "INV-VOTERS-KEPT": ("liveness", "Shutting members down never lowers the number of voters."),
     "INV-READ-FRESH": ("linear", "A read index covers all that was committed before the read."),
     "INV-APPLY-AS-MODEL": ("linear", "A command changes what it would change in etcd."),

@@ -97,7 +97,7 @@ class Route:
     drops: list[int] = field(factory=list[int])
     """Percentages of TCP segments that are lost, and sent again."""
     stalls_us: list[int] = field(factory=list[int])
-    """Longest additional delays of the first segments of a TCP connection."""
+    """Longest additional delays of an early segment of a TCP connection."""
     busy_us: int = 0
     """Until when a limited rate keeps TCP's bytes from leaving."""
     last_us: int = 0
@@ -219,7 +219,7 @@ class Network:
             self.resumes(source, target)
 
     def stall(self, source: int, target: int, most_us: int, *, on: bool) -> None:
-        """Delay some of the first segments of TCP connections, in which members greet."""
+        """Delay one of the first segments of most new TCP connections, in which members greet."""
         _grip(self._ways[source, target].stalls_us, most_us, on)
         if not on:
             self.resumes(source, target)

@@ -7,7 +7,7 @@ bytes of a new connection can overtake those of an old one.
     hold          the bytes wait, also those of a dial, until the fault ends or an end gives up
     lose          a direction that lost bytes delivers no later ones
     packet loss   a lost segment is sent again after `RESEND_US`, then after twice that, and so on
-    stall         some of the first segments are late, as if only those were lost
+    stall         one segment of a greeting is late, so that the next connection overtakes it
     power loss    the machine answers nothing: dials time out, and connections fall silent
 """
 
@@ -31,9 +31,8 @@ WINDOW_BYTES: Final = 1 << 20
 RESEND_US: Final = 200_000
 """Linux's shortest retransmission timeout."""
 RESENDS_MAX: Final = 6
-GREETING_SEGMENTS: Final = range(2, 5)
-STALLED: Final = 0.25
-"""Which segments of a direction can stall, counted from its SYN, and how likely each does."""
+STALLED: Final = 0.8
+"""Share of the connections that stall, of those whose pair has no stalled one."""
 SYN_US: Final = 1_000_000
 """Interval at which a dial is repeated while the other machine is off."""
 STREAM: Final = ("", "offer", "accept", "snapshot", "taken", "end", "stop")
@@ -64,13 +63,15 @@ class Host(Protocol):
 class Flow(Way):
     """One direction of one connection."""
 
-    __slots__ = ("_last_us", "_next", "_queue", "_sent", "_turn", "is_broken", "route")
+    __slots__ = ("_last_us", "_next", "_queue", "_sent", "_turn", "is_broken", "route", "stall")
 
     def __init__(self, world: World, route: Route, delay_us: int, splits: float) -> None:
         super().__init__(world, route.chance, delay_us, splits, window_bytes=WINDOW_BYTES)
         self.route = route
         self.is_broken = False
         """Whether bytes were lost for good: TCP delivers nothing behind them."""
+        self.stall = 0, 0
+        """Which segment is late, counted from the SYN, and by how many µs."""
         self._queue: deque[Call] = deque()
         self._last_us = 0
         self._sent = self._turn = 0
@@ -96,6 +97,8 @@ class Flow(Way):
         self._turn += 1
         self._next = partial(self._deliver, self._turn)
         self._last_us = 0
+        if not self.route.stalls_us:
+            self.stall = 0, 0
         for _ in self._queue:
             self._schedule()
 
@@ -104,9 +107,9 @@ class Flow(Way):
         arrival = self.world.now_us + delay_us // 2 + int(chance.random() * delay_us)
         for mean_us in route.delays_us:
             arrival += int(chance.expovariate(1.0) * mean_us)
-        for most_us in route.stalls_us:
-            if self._sent in GREETING_SEGMENTS and chance.random() < STALLED:
-                arrival += int(chance.random() * most_us)
+        if self._sent == self.stall[0]:
+            arrival += self.stall[1]
+            self.stall = 0, 0
         for percent in route.drops:
             for attempt in range(RESENDS_MAX):
                 if chance.random() * 100 >= percent:
@@ -187,6 +190,8 @@ class Wires:
         self.holders: dict[int, int] = {}
         """For members with another member's certificate: whose it is. Both are ids."""
         self._splits = splits
+        self._stalled_us: dict[frozenset[int], int] = {}
+        """For a pair of machines: until when a connection stalls."""
         self._ends: dict[tuple[int, int], list[PeerEnd]] = {}
         """By machine and other machine: the ends of connections that one of the two still has."""
         network.resumes = self._resume
@@ -196,6 +201,17 @@ class Wires:
         """Create the ends of a connection, at `source` and at `target`."""
         near, far = self._end(source, target), self._end(target, source)
         near.other, far.other = far, near
+        route, both, now_us = (
+            near.flow.route,
+            frozenset((source, target)),
+            self.network.world.now_us,
+        )
+        is_exposed = route.stalls_us and now_us >= self._stalled_us.get(both, 0)
+        if is_exposed and route.chance.random() < STALLED:
+            # The dialler's SYN and ACK come first, and the other end's SYN.
+            end, segment = route.chance.choice(((near, 3), (near, 4), (far, 2), (far, 3)))
+            end.flow.stall = segment, int(route.chance.random() * max(route.stalls_us))
+            self._stalled_us[both] = now_us + end.flow.stall[1]
         return near, far
 
     def info_of(self, machine: int) -> PeerInfo:

@@ -64,8 +64,8 @@ def _lossy_links(chance: Random, options: Options) -> Iterator[Item]:
     yield _load(_UP_MS, options.duration_ms - _UP_MS, every_ms=chance.choice((60, 100)))
     lossy, left_ms = chance.randrange(options.members), options.duration_ms - _UP_MS
     yield _fault(_UP_MS, "packet_loss", member=lossy, percent=chance.randint(5, 30), ms=left_ms)
-    yield _fault(_UP_MS, "slow_greetings", member=LEADER, delay_ms=4_000, ms=left_ms)
     for member in range(options.members):
+        yield _fault(_UP_MS, "slow_greetings", member=member, delay_ms=4_000, ms=left_ms)
         time_ms = _UP_MS + chance.randrange(3_000)
         while time_ms < options.duration_ms:
             if chance.random() < 0.3 and member == lossy:

@@ -219,7 +219,7 @@ LINK_FAULTS: Final = (
     FaultKind("packet_loss", "message", "world", (_MEMBER, Argument("percent", "number"), _MS),
          "TCP segments to and from the member are lost, and sent again after growing timeouts"),
     FaultKind("slow_greetings", "message", "world", (_MEMBER, Argument("delay_ms", "ms"), _MS),
-         "some of the first segments of the member's new connections take up to `delay_ms` longer"),
+         "in most of the member's new connections a step of the greeting is up to `delay_ms` late"),
     FaultKind("connection_forgotten", "message", "world", (_FROM, _TO),
          "a connection is reset at `from` alone; at `to` it stays open, and silent"),
 )  # fmt: skip

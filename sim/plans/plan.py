@@ -72,7 +72,7 @@ class Options:
     lives_max: int = field(default=0, kw_only=True)
     """Tier 2: how many of its starts a member names in a greeting; 0: as shipped."""
     verify_ms: int = field(default=0, kw_only=True)
-    """Tier 2: interval at which members verify their files; 0: as shipped, so never in a run."""
+    """Tier 2: interval at which members verify their files; 0: never."""
     log_bytes: int = field(default=0, kw_only=True)
     """Growth of the log after which members cut it, which is then checked; 0: as shipped."""
     slices: int = field(default=0, kw_only=True)

@@ -1,20 +1,24 @@
 """Planted bugs of members' identity: data directories are accepted that must not count.
 
 Each disables one of the checks in `core.cluster.incarnations` and its users. A schedule of
-`sim.runs.schedules`, or a similar plan, shows the result.
+`sim.runs.schedules`, or a similar plan, shows the result. Those with a scenario bring back what
+release 0.1.1 did.
 """
 
 # Planted bugs use internals of the product.
 # pyright: reportPrivateUsage=false
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Collection, Generator, Sequence
 
-from core.cluster import incarnations
-from core.cluster.incarnations import Claim, Met, Outlook, Standing, Verdict
+from core.cluster import conduct, incarnations
+from core.cluster.conduct import Doubt, Step
+from core.cluster.incarnations import LIVES_MAX, Claim, Met, Outlook, Standing, Verdict
 from core.model.members import Change, ChangeKind
 from net.journal import Journal
 from net.peers import greeter
-from net.peers.greeter import Incarnation
+from net.peers.greeter import Challenge, Greeter, Incarnation
+from net.peers.hello import Hello
+from net.peers.known_members import KnownMembers
 from net.raft.follower import Follower
 from net.raft.leader import Leader
 from net.raft.membership import Membership
@@ -26,11 +30,16 @@ from server.process.refusals import RefusedToStartError
 from sim.environment.swapping import swapped
 from sim.histories.ops import Put
 from sim.plans.plan import Item, Plan
-from sim.planted.bug import Catalogue, ask, fault, script
+from sim.planted.bug import Catalogue, ask, drawn, fault, script
 from sim.runs.schedules import SCHEDULES
+from sim.tier_1 import papers
 from sim.tier_1.papers import Papers
 
 IDENTIFYING = Catalogue()
+
+
+def _never(*_: object) -> bool:
+    return False
 
 
 def _played(name: str, *more: Item) -> Callable[[], Plan]:
@@ -54,9 +63,9 @@ def empty_disks_count() -> Generator[None]:
         found = judge(outlook, peer, claim, met)
         is_empty = claim is not None and claim.standing <= Standing.FOUNDING
         is_known = peer in outlook.members
-        return Verdict.COUNTS if is_empty and is_known else found
+        return Verdict.COUNTS if (is_empty and is_known) or outlook.own.is_blank else found
 
-    with swapped(greeter, "judge", trusting):
+    with swapped(greeter, "judge", trusting), swapped(greeter, "supersedes", _never):
         yield
 
 
@@ -143,12 +152,8 @@ def replaced_members_keep_their_progress() -> Generator[None]:
         yield
 
 
-def _no_history(_: Outlook, __: Claim) -> bool:
-    return False
-
-
 @IDENTIFYING.bug(
-    "serializable",
+    "convergence",
     budget=0,
     engine="raft",
     members=3,
@@ -156,7 +161,7 @@ def _no_history(_: Outlook, __: Claim) -> bool:
 )
 def clusters_founded_twice_are_one() -> Generator[None]:
     """The logs of two foundings of a cluster count as one if their terms are equal."""
-    with swapped(incarnations, "tells_another_history", _no_history):
+    with swapped(incarnations, "_is_other_history", _never):
         yield
 
 
@@ -201,11 +206,102 @@ def _accept_all(_: Outlook, __: int, ___: Claim | None, ____: Met | None) -> Ver
 def old_journals_are_applied() -> Generator[None]:
     """A restored store continues with the journal from before the restore."""
 
-    def careless(journal: Journal, store: Store, bits: Callable[[int], int]) -> Incarnation:
+    def careless(
+        journal: Journal,
+        store: Store,
+        bits: Callable[[int], int],
+        known: KnownMembers | None,
+        successor: int,
+    ) -> Incarnation:
         try:
-            return identify(journal, store, bits)
+            return identify(journal, store, bits, known, successor)
         except RefusedToStartError:
             return Incarnation(meta.noted_id(store.meta, meta.INCARNATION_NOTE), (bits(64),))
 
     with swapped(recover, "identify", careless):
+        yield
+
+
+@IDENTIFYING.bug(
+    "durability",
+    klass="durability/INV-SOUND-DATA-KEPT",
+    budget=2,
+    scenario="lossy_links",
+    directed=drawn("lossy_links", 1),
+)
+def late_greetings_wipe_members() -> Generator[None]:
+    """A late greeting is held against newer acknowledgements, and its sender obeys the verdict."""
+    outlook, step_after = Greeter._outlook, conduct.step_after
+
+    def of_now(self: Greeter, _challenge: Challenge, hello: Hello) -> Outlook:
+        return outlook(self, self.challenge(hello.sender), hello)
+
+    def obeying(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
+        is_told = theirs is Verdict.OUTDATED
+        return Step.JOINS if is_told else step_after(own, claim, mine, theirs, doubt)
+
+    with swapped(Greeter, "_outlook", of_now), swapped(greeter, "step_after", obeying):
+        yield
+
+
+@IDENTIFYING.bug(
+    "raft-safety",
+    klass="raft-safety/INV-NO-SECOND-HISTORY",
+    budget=2,
+    scenario="majority_lost",
+    directed=drawn("majority_lost", 1),
+)
+def empty_majorities_found_a_cluster() -> Generator[None]:
+    """An empty founder asks no member, and gives way only to one that has a leader."""
+    step_after, doubt_after = conduct.step_after, conduct.doubt_after
+
+    def step(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
+        return step_after(own, claim, mine, theirs, doubt) if claim.has_leader else Step.STAYS
+
+    def doubt(before: Doubt, view: Outlook, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
+        return doubt_after(before, view, claim, mine, theirs) if claim.has_leader else Doubt.NONE
+
+    with (
+        swapped(greeter, "must_ask", _never),
+        swapped(greeter, "step_after", step),
+        swapped(greeter, "doubt_after", doubt),
+    ):
+        yield
+
+
+@IDENTIFYING.bug(
+    "liveness",
+    klass="liveness/INV-ALL-CATCH-UP",
+    budget=1,
+    tier=2,
+    scenario="growth",
+    directed=drawn("growth", 1, tier=2),
+)
+def joiners_keep_their_first_lineage() -> Generator[None]:
+    """A member that joined a restored cluster greets with the lineage of its empty store."""
+
+    def at_the_start(self: Greeter) -> int:
+        return self.incarnation.lineage
+
+    with swapped(Greeter, "lineage", property(at_the_start)):
+        yield
+
+
+@IDENTIFYING.bug("liveness", budget=2, scenario="failed_starts", directed=drawn("failed_starts", 2))
+def failed_starts_displace_known_ones() -> Generator[None]:
+    """A greeting lists only the newest starts, so a crash loop looks like an old copy."""
+
+    def newest(lives: Sequence[int], _known: Collection[int]) -> list[int]:
+        return list(lives[-LIVES_MAX:])
+
+    with swapped(papers, "kept_lives", newest):
+        yield
+
+
+@IDENTIFYING.bug(
+    "raft-safety", budget=1, scenario="old_only_voter", directed=drawn("old_only_voter", 0)
+)
+def only_voters_lead_at_once() -> Generator[None]:
+    """A member whose log makes it the only voter leads without asking the members it knows."""
+    with swapped(greeter, "must_ask", _never), swapped(Greeter, "_is_sole_voter", _never):
         yield

@@ -2,6 +2,7 @@
 
 from collections.abc import Generator
 
+from net.event_loop.checkpoints import Checkpoints
 from net.event_loop.disk_delay import DiskDelay
 from net.raft.backlog import Backlog
 from net.raft.replicator import DiskState, Replicator
@@ -42,4 +43,21 @@ def logs_are_cut_behind_snapshots() -> Generator[None]:
         return index
 
     with swapped(Backlog, "hold_for", forgetful):
+        yield
+
+
+@STALLING.bug(
+    "liveness",
+    klass="liveness/INV-LOG-BOUNDED",
+    budget=1,
+    scenario="idle_entries",
+    directed=drawn("idle_entries", 0),
+)
+def logs_are_cut_only_after_changes() -> Generator[None]:
+    """The log is cut only when the store has grown, so entries that change nothing stay."""
+
+    def never(self: Checkpoints, logged_bytes: int) -> bool:
+        return False
+
+    with swapped(Checkpoints, "is_owed", never):
         yield

@@ -249,10 +249,8 @@ def unknown_proposals_are_tried_again() -> Generator[None]:
     """A proposal of unknown outcome is proposed again."""
     propose = node.Node.propose
 
-    def noting(
-        self: node.Node, command: Command, change: Change | None = None, payload: bytes = b""
-    ) -> int:
-        sequence = propose(self, command, change, payload)
+    def noting(self: node.Node, command: Command, change: Change | None = None) -> int:
+        sequence = propose(self, command, change)
         vars(self).setdefault("offered", {})[sequence] = command
         return sequence
 

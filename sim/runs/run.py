@@ -176,7 +176,10 @@ def course(plan: Plan, cluster: Cluster, *, tier: int) -> Generator[int, None, R
         yield options.duration_ms * 1000
         faults.end()
         history.healed_us = world.now_us
-        yield from _settle(world, cluster)
+        missing = yield from _settle(world, cluster)
+        if missing and options.scenario:
+            # Clients avoid members that do not answer, so their history may not show it.
+            cluster.audit.found["INV-ALL-CATCH-UP"] = world.now_us, missing
         cluster.audit_stores()
     except AssertionError:
         # The run ended early: the checks judge what was seen so far, and expect no recovery.
@@ -200,13 +203,14 @@ def course(plan: Plan, cluster: Cluster, *, tier: int) -> Generator[int, None, R
     )
 
 
-def _settle(world: World, cluster: Cluster) -> Generator[int, None, None]:
-    """Wait until the plan's last items are done and the cluster is at rest."""
+def _settle(world: World, cluster: Cluster) -> Generator[int, None, str]:
+    """Wait until the plan's last items are done and the cluster is at rest; return what is not."""
     healed_us = world.now_us
     yield healed_us + LAST_ITEMS_MS * 1000
-    while cluster.settled() and world.now_us < healed_us + SETTLE_MS * 1000:
+    while (missing := cluster.settled()) and world.now_us < healed_us + SETTLE_MS * 1000:
         yield world.now_us + LOOK_MS * 1000
     yield world.now_us + QUIET_MS * 1000
+    return missing
 
 
 def _facts(plan: Plan, tier: int) -> dict[str, Json]:

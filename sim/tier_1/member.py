@@ -387,6 +387,8 @@ class Member:
         if links is not None:
             if self.driver.engine.is_contradicted:
                 links.mesh.contradicted()
+            if self.driver.engine.rival:
+                links.mesh.end(self.driver.engine.rival, "it leads in a term of another leader")
             links.flush()
             due_ms = min(due_ms, links.due_ms)
         left_us = due_ms * 1000 - mono_us

@@ -58,7 +58,6 @@ T = TypeVar("T")
 DATA = "/member"
 JOB_US = 2_000
 FRAGMENT_BYTES = 4_096
-VERIFY_MS = 1_500
 PROGRESS_MS = 2_000
 REQUEST_MS = 7_000
 ELECTION_MS = 1_000
@@ -458,13 +457,11 @@ def configured(options: Options) -> Config:
     """Return the configuration of a member for these options."""
     arguments = ("--name=sim", "--data-dir=/member", "--grpc-keepalive-min-time=1s")
     settings = gather(read_arguments(arguments, ALL_FLAGS), {}, _no_file)
-    config = configure(settings, host="sim")
     return evolve(
-        config,
-        verify_interval_ms=options.verify_ms or config.verify_interval_ms,
+        configure(settings, host="sim"),
+        verify_interval_ms=options.verify_ms,
         quota_bytes=options.quota_bytes,
         watch_progress_ms=PROGRESS_MS,
-        verify_interval_ms=VERIFY_MS if options.scenario == "rot" else 0,
         listen_peer_given=options.is_raft,
         has_user_certificates=options.auth,
         encryption=Encryption(reload_ms=RELOAD_MS),
