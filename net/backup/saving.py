@@ -58,12 +58,14 @@ def here(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
     from net.backup import etcd_snapshot  # Members use `beside`, and never load it.
 
     yield from ()
+    store.check_wal()
     with store.querying() as database:
         return etcd_snapshot.save(database, disk, path)
 
 
 def beside(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
     """Save in a process of its own, on real files: see `Saving`."""
+    store.check_wal()
     keyring = keyring_of(disk)
     mode = () if keyring is None else (_ENCRYPTED,)
     with subprocess.Popen(

@@ -13,6 +13,7 @@ deleted only after the switch.
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from enum import Enum, auto
 from typing import Final, Protocol
 
@@ -23,7 +24,7 @@ from net.event_loop.driver import Driver, Job
 from net.faultpoint import faultpoint
 from net.integrity.rebuilding import rebuilding
 from net.observe.telemetry import Logger
-from net.store.errors import StoreError
+from net.store.errors import StoreDamaged, StoreError
 from net.store.store import Copy
 
 RETRY_MS_MIN: Final = 1_000
@@ -98,6 +99,8 @@ class StoreRepair:
     def finish_now(self) -> None:
         """Repair in this thread, before the memory is lost: the member stops, and no job runs."""
         driver = self._driver
+        with suppress(StoreDamaged):  # It is noted; closing the store would hide it.
+            driver.store.check_wal()
         if driver.store.damage is None or self.phase is Phase.SWITCHING:
             return
         self._log.warn("the store is damaged: writing a new one before this member stops")

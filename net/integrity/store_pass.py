@@ -4,8 +4,8 @@
     tables   leases, alarms, members, users and facts, against memory if no write comes between
     rows     against the versions in memory
 
-Checksums find a bit that flipped in the file. Only the comparison finds one that flipped in the
-WAL, since a checkpoint gives that page a fresh checksum, and a write that the disk lost.
+Checksums find a bit that flipped in the file. Only the comparison finds a wrong page that has
+got a valid checksum, as from a checkpoint of a young WAL, and a write that the disk lost.
 
 A pass yields work for the helper thread, and is sent its result. It marks a damaged store
 (`Store.damage`) and ends there. It also ends early if the store was replaced.
@@ -26,9 +26,9 @@ from net.store.batch import ChangeRow, Meta
 from net.store.errors import StoreDamaged, StoreError, is_unreadable
 from net.store.store import Store
 
-ROWS_MAX: Final = 256
+ROWS_MAX: Final = 128
 BYTES_MAX: Final = 512 << 10
-"""A slice ends at either bound: the loop compares it in about half a millisecond."""
+"""A slice ends at either bound: the loop compares it in under a millisecond."""
 
 Pass: TypeAlias = Generator[Callable[[], object], Any, None]
 """Yields blocking work, and is sent what that returns; what it raises is thrown in."""

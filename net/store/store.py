@@ -8,7 +8,7 @@ No call waits for a lock: there is one writing connection; PASSIVE checkpoints a
 their own connections and never need the write lock; TRUNCATE runs on the writer itself.
 
     any thread, during write()  checkpoint() durable_applied() backup() vacuum_into() querying()
-                                wal_bytes() unmoved_bytes() check_pages() condemn()
+                                wal_bytes() unmoved_bytes() check_pages() check_wal() condemn()
     the owner's thread only     everything else, checkpoint(truncate=True) too
     under a simulated VFS       everything on the owner's thread, between writes
 
@@ -22,7 +22,7 @@ are consecutive).
 import threading
 from collections import deque
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from time import perf_counter_ns
 from typing import Any, Self
 
@@ -48,6 +48,7 @@ from net.store.errors import (
 )
 from net.store.surface import Surface
 from net.store.wal import Frames, Hold
+from net.store.wal_checksums import first_bad_frame
 
 _PUT_LEASE = "INSERT OR REPLACE INTO lease VALUES(?,?,?)"
 _DELETE_LEASE = "DELETE FROM lease WHERE id = ?"
@@ -63,6 +64,9 @@ ms; with this size it is 0.65 ms, and 12.
 """
 _CREATION_BYTES_MAX = 1 << 20
 _COMMITS_KEPT = 64
+FRESH_WAL_NS = 5_000_000_000
+"""A checkpoint so soon after the last one does not check the WAL, which would cost a busy member
+several percent: the kernel serves such young frames from its cache, not from the device."""
 
 
 @attrs.frozen
@@ -97,6 +101,7 @@ class Store:
         self._frames = Frames()
         self._hold: Hold | None = None
         self._surface: Surface | None = None
+        self._checkpointed_ns = perf_counter_ns()
         self.damage: str | None = None
         """The first damage that was found since the opening."""
         self._found_wal = False
@@ -351,6 +356,9 @@ class Store:
         return self.durable_applied()
 
     def _move_wal(self, *, truncate: bool) -> None:
+        if perf_counter_ns() - self._checkpointed_ns >= FRESH_WAL_NS:
+            self._check_wal()
+        self._checkpointed_ns = perf_counter_ns()
         checkpointer = self._checkpointer(truncate=truncate)
         with nullcontext() if self._hold is None else self._hold.moving(self._frames, truncate):
             frames, moved = checkpointer.checkpoint(truncate=truncate)
@@ -397,6 +405,21 @@ class Store:
             if self._surface is None:
                 self._surface = Surface(self._disk, self.path, is_encrypted=self._is_encrypted)
             return self._surface.check(first)
+
+    def check_wal(self) -> None:
+        """Check the frames that are not in the file yet, before a copy. Raises StoreDamaged."""
+        with self._checkpointing, self._using():
+            if not self._is_closed:
+                self._check_wal()
+
+    def _check_wal(self) -> None:
+        frames = self._frames.unmoved_range
+        # An encrypted WAL is authenticated as it is read; a deleted one cannot be read by name.
+        if self._vfs is None and frames and self._disk.exists(self._wal):
+            with closing(self._disk.open(self._wal, writable=False)) as wal:
+                bad = first_bad_frame(wal, frames.start, frames.stop)
+            if bad is not None:
+                raise StoreDamaged(f"{self._wal} is damaged: frame {bad + 1} fails its checksum")
 
     def condemn(self, damage: str) -> None:
         """Note damage of this store, for good."""
@@ -448,6 +471,7 @@ class Store:
         first slice. Errors as in `backup`. If it is closed before its end, it leaves a partial
         target.
         """
+        self.check_wal()
         files.sweep(self._disk, target)
         with self._room_for(target):
             copy = connection.fresh(target, vfs=self._vfs)
@@ -477,6 +501,7 @@ class Store:
         are not in the copy: hold them back, or replay them from the journal.
         """
         assert generation != self.generation, "INV-STORE-NEVER-REPLACED"
+        self.check_wal()
         path = files.state_path(self._directory, generation)
         files.sweep(self._disk, path)
         with self._room_for(path):

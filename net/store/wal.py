@@ -33,9 +33,9 @@ class Frames:
 
         If they are fewer than before, the WAL restarted.
         """
-        if frames < self._written:
+        before, self._written = self._written, frames
+        if frames < before:
             self._moved = 0
-        self._written = frames
 
     def checkpointed(self, frames: int, moved: int) -> None:
         """Record how many frames a checkpoint found and moved."""
@@ -47,6 +47,13 @@ class Frames:
     def written(self) -> int:
         """Number of frames in the WAL."""
         return self._written
+
+    @property
+    def unmoved_range(self) -> range:
+        """Committed frames, from 0, that stay as they are until the next checkpoint."""
+        # In this order: after a restart of the WAL, `committed` sets the other number first.
+        moved = self._moved
+        return range(moved, self._written)
 
     @property
     def unmoved(self) -> int:

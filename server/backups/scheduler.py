@@ -27,6 +27,7 @@ from net.event_loop.driver import Driver
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
 from net.store.encrypted_disk import keyring_of
+from net.store.errors import StoreDamaged
 from server.backups.claim import Claim
 from server.backups.errors import reason_of
 from server.backups.schedule import CLOCK_SKEW_S_MAX
@@ -148,7 +149,9 @@ class Scheduler:
             if driver.disk_full or trio.current_time() > deadline_s:
                 return Outcome(failure="the store lacks the newest writes: is its disk full?")
             await trio.sleep(LOOK_S / 10)
-        if driver.store.damage is not None:
+        try:
+            await trio.to_thread.run_sync(driver.store.check_wal)
+        except StoreDamaged:
             return Outcome(failure="the store is damaged, and is being repaired")
         order = Order(
             store=driver.store.path,

@@ -22,7 +22,7 @@ from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed, StoreError
 
 PAUSE_S: Final = 0.02
-"""After each slice: at most 50 MiB of pages, or 12,800 rows, a second."""
+"""After each slice: at most 50 MiB of pages, or 6,400 rows, a second."""
 RETRY_S: Final = 10
 
 T = TypeVar("T")

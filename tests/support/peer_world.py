@@ -34,6 +34,7 @@ from net.raft.factory import decisions_of
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
+from net.store.errors import StoreDamaged
 from net.transport.application import Codec
 from server.process.recover import Directory, Opened, load_received, open_member
 from tests.support.mesh_world import CLUSTER, MeshWorld, Node, contact
@@ -162,8 +163,8 @@ class PeerMember:
                 self.jobs_done[job.kind] = self.jobs_done.get(job.kind, 0) + 1
                 try:
                     result = job.run()
-                except DiskFull as full:
-                    result = full
+                except (DiskFull, StoreDamaged) as error:
+                    result = error
                 then(result)
 
     def cut_log(self) -> None:

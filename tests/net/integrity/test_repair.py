@@ -75,6 +75,27 @@ def test_a_copy_that_meets_damage_fails_and_starts_the_repair(tmp_path: Path, co
     member.restarted().close()
 
 
+@pytest.mark.parametrize("use", [*COPIES, "checkpoint", "stop"])
+def test_a_bit_that_flipped_in_the_wal_gets_no_further(tmp_path: Path, monkeypatch, use) -> None:
+    monkeypatch.setattr("net.store.store.FRESH_WAL_NS", 0)
+    member = Alone(directory(tmp_path))
+    store = member.driver.store
+    for value in (bytes(20_000), MARK, b"newer"):
+        member.do(Put(b"k", value))
+        member.driver.flush_now(member.now_ms)
+        store.check_wal()
+        if len(value) > 1_000:
+            store.checkpoint()
+    flip(store.path + "-wal", MARK)
+    if use in COPIES:
+        with pytest.raises(StoreDamaged, match=r"state-1\.db-wal is damaged: frame"):
+            COPIES[use](store, f"{tmp_path}/snapshot-1.tmp")
+    elif use == "checkpoint":
+        assert store.checkpoint() == 0
+    member.restarted().close()
+    assert stores(tmp_path) == ["state-2.db"]
+
+
 @pytest.mark.full
 def test_a_scheduled_backup_of_a_damaged_store_stores_nothing_and_says_why(tmp_path: Path) -> None:
     member = rotten(tmp_path / "d")

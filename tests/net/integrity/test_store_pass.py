@@ -37,8 +37,9 @@ def test_a_flipped_bit_is_found_in_any_page_also_a_free_one(tmp_path: Path, is_e
     ],
 )
 def test_a_bit_that_flipped_in_the_wal_is_found_although_its_page_gets_a_checksum(
-    tmp_path: Path, commands, flipped: bytes, found: str
+    tmp_path: Path, monkeypatch, commands, flipped: bytes, found: str
 ) -> None:
+    monkeypatch.setattr("net.store.store.FRESH_WAL_NS", 1 << 62)
     member = Alone(directory(tmp_path))
     member.do(*commands)
     member.driver.flush_now(member.now_ms)

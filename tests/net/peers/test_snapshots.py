@@ -13,8 +13,10 @@ from net.peers import staging
 from net.peers.limits import BACKUP_KEPT_MS, PACE_MS
 from net.peers.staging import Part
 from net.peers.stream import Chunk, Outgoing
+from net.store.seal import copied
 from net.store.store import Store
 from tests.support.peer_world import PeerMember, PeerWorld, SmallDisk
+from tests.support.rotting import flip
 
 pytestmark = pytest.mark.full
 
@@ -69,6 +71,25 @@ def test_a_member_far_behind_gets_a_snapshot_and_what_came_after(world: PeerWorl
     assert back.driver.node.state.state_hash() == leader.driver.node.state.state_hash()
     assert back.jobs_done["stage"] == 1
     assert not back.busy.is_receiving
+    world.close()
+
+
+def test_a_copy_that_rots_before_it_is_sent_is_made_again(world: PeerWorld, monkeypatch) -> None:
+    leader, away = lagging(world)
+
+    def rotting(disk, path, *, vfs):
+        if path.endswith("sent-1.tmp"):
+            flip(path, 3_000_000)
+        return copied(disk, path, vfs=vfs)
+
+    monkeypatch.setattr("net.store.seal.copied", rotting)
+    world.begin(away, range(1, 4))
+    world.run(6_000)
+    assert keys(world.wholes[away]) == [b"%d" % number for number in range(30)]
+    assert (backups(leader), leader.driver.metrics.damage_found_total) == (
+        ["snapshot-sent-2.tmp"],
+        1,
+    )
     world.close()
 
 
