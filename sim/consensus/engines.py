@@ -72,9 +72,8 @@ def engine_of(
                 kept_entries=KEPT_ENTRIES,
                 kept_bytes=KEPT_BYTES,
                 message_bytes=options.pack_bytes,
-                # Among several founders, only a member whose flags name no other may found a
-                # cluster alone.
-                alone_ms=CALL_MS if is_new and options.members > 1 else 0,
+                # The first start of a single founder is spared the wait for an older cluster.
+                alone_ms=CALL_MS if is_new and (options.members > 1 or truth.entries) else 0,
             )
             make = decisions_of(has_library_decide=options.engine == "pysyncobj")
             engine = RaftEngine(

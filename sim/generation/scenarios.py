@@ -92,7 +92,7 @@ def _majority_lost(chance: Random, options: Options) -> Iterator[Item]:
 
 
 def _growth(chance: Random, options: Options) -> Iterator[Item]:
-    """One member is restored or recovered, others join it, and then links break."""
+    """One member is restored or recovered, others join it; then links break or a disk is lost."""
     for place in range(3):
         yield _put(2_500 + 50 * place, f"before-{place}")
     if chance.random() < 0.5:
@@ -102,6 +102,11 @@ def _growth(chance: Random, options: Options) -> Iterator[Item]:
     for spare in range(options.spares):
         yield _fault(_RESTORED_MS + spare, "member_add", spare=spare, role="learner")
     time_ms = _RESTORED_MS + _JOINED_MS
+    if options.spares > 1 and chance.random() < 0.5:
+        # The first member's flags name it alone, and give the id of the cluster before a recovery.
+        member = chance.choice((0, 0, 1))
+        yield _fault(time_ms + 2_000, "disk_lost", member=member, down_ms=200, always=True)
+        return
     for _ in range(chance.randint(1, 2)):
         time_ms += chance.randrange(1_500)
         yield chance.choice((
@@ -215,7 +220,7 @@ SCENARIOS: Final[Mapping[str, Scenario]] = {
     ),
     "growth": Scenario(
         _growth,
-        {"members": (1,), "spares": (1, 2), "duration_ms": (17_000,)},
+        {"members": (1,), "spares": (1, 2, 2), "duration_ms": (17_000,)},
         ("message",),
         tiers=(2,),
         quiet_ms=_RESTORED_MS,

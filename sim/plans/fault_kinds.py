@@ -253,7 +253,7 @@ _CHANGE = Argument("change", "word", ("learner", "voter", "removed"))
 OPERATOR_FAULTS: Final = (
     FaultKind("disk_lost", OPERATOR, "world", (_MEMBER, _DOWN, Argument("always", "flag")),
          "the member is killed, loses its data directory, and starts with unchanged flags; "
-         "`always`: also if the cluster cannot survive it, which no plan draws"),
+         "`always`: also if `sim.fault_injection.budget` does not allow it"),
     FaultKind("disks_exchanged", OPERATOR, "world",
          (_MEMBER, Argument("other", "member"), _MS, _DOWN),
          "both members are killed and start on each other's directory, `ms` later on their own"),

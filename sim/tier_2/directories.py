@@ -279,7 +279,6 @@ class Directories2:
             store.close()
         finally:
             vfs.unregister()
-        machine.traits.identity = identity
         self.cluster_id = identity.cluster_id
         for spare in self.machines[self.options.members :]:
             spare.traits.identity = Identity(self.cluster_id, spare.number + 1)

@@ -288,14 +288,14 @@ class SimPlatform:
                 stand_bys_wanted=self.traits.stand_bys_wanted,
                 failure_domain=self.traits.failure_domain,
             )
-        own = self.traits.identity.member_id
-        is_founder = config.joined is None and any(each.id == own for each in self.founders)
+        own, joined = self.traits.identity.member_id, config.joined
+        is_founder = joined is None and any(each.id == own for each in self.founders)
         return open_member(
             self.directory(config),
             node,
             metrics,
             log,
-            identity=self.traits.identity,
+            identity=self.traits.identity if joined is None else Identity(joined.cluster_id, own),
             founders=self.founders if is_founder else (),
             engine=self.engine,
             bits=self.bits if self.founders else None,
