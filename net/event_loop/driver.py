@@ -135,17 +135,7 @@ class Driver:
         """Whether the node took an input in this turn, and had more work after the last one."""
         self._outbox = Outbox()
         self._staged_snapshots = StagedSnapshots()
-        self._shell: Mapping[type, Callable[..., None]] = {
-            Synced: self._sync_done,
-            JobDone: self._job_done,
-            PeerMessage: self._hear,
-            PeerUp: self._link,
-            PeerDown: self._link,
-            SnapshotArrived: self._snapshot_arrived,
-            SnapshotGone: self._tell_engine,
-            LeadershipTo: self._tell_engine,
-            raft.Withhold: self._pass_to_engine,
-        }
+        self._shell = self._own_inputs()
         self._io, self._hold_flushes = Io(), False
         self._untold: list[Input] = []
         """Changes of disk space that the core has not been told yet."""
@@ -607,6 +597,20 @@ class Driver:
     def _may_send_long(self, peer: int, data: bytes) -> bool:
         contacts = self.node.membership.contacts
         return not forwards_long_entry(data) or contacts.reads(peer, LONG_ENTRY_KIND)
+
+    def _own_inputs(self) -> Mapping[type, Callable[..., None]]:
+        """Return what handles each kind of input that is not the core's."""
+        return {
+            Synced: self._sync_done,
+            JobDone: self._job_done,
+            PeerMessage: self._hear,
+            PeerUp: self._link,
+            PeerDown: self._link,
+            SnapshotArrived: self._snapshot_arrived,
+            SnapshotGone: self._tell_engine,
+            LeadershipTo: self._tell_engine,
+            raft.Withhold: self._pass_to_engine,
+        }
 
     def _pass_to_engine(self, given: raft.Withhold) -> None:
         self._raft_inputs.append(given)

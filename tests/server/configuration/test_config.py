@@ -60,6 +60,7 @@ DEFAULT = Config(
     watch_progress_ms=600_000,
     slow_request_ms=300,
     slow_apply_ms=100,
+    verify_interval_ms=6 * 3_600_000,
     storage_watch=StorageWatch("none", least_bytes=10_485_760, interval_ms=5_000),
     metrics_extensive=False,
     socket_reuse_port=False,
