@@ -554,17 +554,13 @@ def live(world: World, options: Options, script: Callable[[Tier2Cluster], Awaita
     cluster = Tier2Cluster(world, options)
     faultpoint.install(cluster.passed)
     foreign = set(apsw.connections())
-    try:
-        with (
-            members_by_number(),
-            collecting_nothing(),
-            cluster.log.observed(cluster.running),
-        ):
+    with members_by_number(), collecting_nothing(), cluster.log.observed(cluster.running):
+        try:
             trio.run(cluster.run, partial(script, cluster), clock=WorldClock(world))
-    finally:
-        faultpoint.install(None)
-        world.forget()
-        # Killed members leave copies open, and the collector would take their VFS apart first.
-        for connection in set(apsw.connections()) - foreign:
-            with suppress(PowerLost, OSError, apsw.Error):
-                connection.close()
+        finally:
+            faultpoint.install(None)
+            world.forget()
+            # Killed members leave copies open, and the collector would take their VFS apart first.
+            for connection in set(apsw.connections()) - foreign:
+                with suppress(PowerLost, OSError, apsw.Error):
+                    connection.close()
