@@ -42,7 +42,7 @@ def test_a_batch_draws_its_picture(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     done = CliRunner().invoke(cli, command)
     assert "report: batch.html" in done.output, done.output
     document = Document.of((tmp_path / "batch.html").read_text(encoding="utf-8"))
-    assert document.one("h1").text.startswith("2 seeds from 0, tier 1")
+    assert document.one("h1").text.startswith("2 seeds from 0, both tiers")
     assert "read, linearizable" in document.one("svg", id="marks").text
 
 
