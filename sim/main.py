@@ -1,4 +1,4 @@
-"""The command `trine sim`: run, fuzz, replay, shrink, check, bugs, detect, diff.
+"""The command `trine sim`: run, fuzz, search, replay, shrink, check, bugs, detect, diff.
 
 It holds options, messages and exit codes. Each command imports its modules when it runs, so that
 `--help` stays fast. Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or an error of the
@@ -200,6 +200,30 @@ def fuzz(names: tuple[str, ...], seeds: int | None, start: int, bug: str, trace:
     chosen = range(start, start + (seeds or (1 if trace else SEEDS)))
     is_clean = run_fuzzers(names or FUZZERS, chosen, bug=bug, trace=trace, say=click.echo)
     sys.exit(0 if is_clean else EXIT_VERDICT)
+
+
+@sim.command()
+@click.argument("names", nargs=-1, metavar="[SCENARIO]...")
+@click.option("--quick", is_flag=True, help="Search shorter schedules, as CI does.")
+@click.option("--plant", type=click.Choice(("0.1.1", "clauses")),
+              help="Search the rules of that release, or today's less each clause.")  # fmt: skip
+def search(names: tuple[str, ...], quick: bool, plant: str | None) -> None:
+    """Try all schedules of greetings and lost disks, up to a bound.
+
+    Without a name all scenarios run. A failure prints its shortest schedule.
+    """
+    from sim.search.command import run_clauses, run_scenarios
+    from sim.search.scenarios import SCENARIOS
+
+    for name in names:
+        if name not in SCENARIOS:
+            _refuse("search", f"unknown scenario {name!r}; known: {', '.join(SCENARIOS)}")
+    chosen = names or tuple(SCENARIOS)
+    if plant == "clauses":
+        holds = run_clauses(chosen, is_quick=quick, say=click.echo)
+    else:
+        holds = run_scenarios(chosen, is_quick=quick, first_rules=bool(plant), say=click.echo)
+    sys.exit(0 if holds else EXIT_VERDICT)
 
 
 @sim.command()

@@ -32,7 +32,7 @@ def trine_sim(*arguments: str) -> Told:
 def test_every_command_is_listed() -> None:
     told = trine_sim("--help")
     assert told.code == 0
-    for name in ("run", "replay", "shrink", "check", "bugs", "detect", "diff"):
+    for name in ("run", "search", "replay", "shrink", "check", "bugs", "detect", "diff"):
         assert f"  {name} " in told.out
     assert "3 a repeated seed ended differently" in told.out
 
