@@ -112,10 +112,10 @@ def test_a_disk_that_lies_would_be_seen() -> None:
 @contextmanager
 def rows_follow_their_index() -> Generator[None]:
     """The applied index is committed first, its rows in a separate transaction."""
-    write, write_rows = Store.write, stores._write_rows
+    write, write_rows = Store.write, stores.write_rows
 
     def torn(self: Store, batch: Batch) -> None:
-        with swapped(stores, "_write_rows", lambda *_: None):
+        with swapped(stores, "write_rows", lambda *_: None):
             write(self, batch)
         database = self._database
         database.run("BEGIN IMMEDIATE")

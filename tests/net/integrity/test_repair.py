@@ -75,6 +75,7 @@ def test_a_copy_that_meets_damage_fails_and_starts_the_repair(tmp_path: Path, co
     member.restarted().close()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("use", [*COPIES, "checkpoint", "stop"])
 def test_a_bit_that_flipped_in_the_wal_gets_no_further(tmp_path: Path, monkeypatch, use) -> None:
     monkeypatch.setattr("net.store.store.FRESH_WAL_NS", 0)

@@ -26,6 +26,8 @@ from tests.support.control_endpoint import serving_control
 from tests.support.encryption import NEW, keyring
 from tests.support.rotting import MARK, Alone, directory, flip
 
+pytestmark = pytest.mark.full
+
 OWN, OTHER = "http://127.0.0.1:9", "http://127.0.0.1:1"
 JOINED = Joined(7, 1, (KnownMember(1, "a", (OWN,)), KnownMember(2, "b", (OTHER,))))
 
