@@ -6,17 +6,19 @@ has proposed and not yet applied, and leave room for what the others have.
 """
 
 from collections import deque
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Container, Sequence
 from itertools import repeat
 from operator import itemgetter
 
 from core.apply.machine import plain
+from core.apply.usual_puts import usual_puts
 from core.auth.commands import RoleGrantPermission, UserGrantRole
 from core.auth.permissions import refusal
 from core.auth.users import escaped_size, user_row
 from core.events.effects import Reply
 from core.events.inputs import CommandReceived, QueryReceived
 from core.model.checks import check_member
+from core.model.codec import Proposed
 from core.model.errors import REQUEST_TOO_LARGE, TOO_MANY_REQUESTS, TXN_READS_TOO_MUCH, Failure
 from core.model.limits import (
     ALARMS_MAX,
@@ -39,6 +41,7 @@ from core.model.operations import (
     Txn,
 )
 from core.model.settings import NodeConfig
+from core.model.tuples import new
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
 from core.mvcc.weight import is_light, is_too_heavy, work_of
@@ -68,12 +71,14 @@ def needs_no_look(
         or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX
     ):
         return False
-    commands: Iterable[Command] = map(_command, received)
+    commands = [*map(_command, received)]
     if state.auth.enabled:
         if any(map(refusal, repeat(state), commands)):
             return False
-        commands = map(plain, map(_command, received))
-    return all(map(is_harmless, commands))
+        commands = [*map(plain, commands)]
+    # Usual puts are harmless, and the native module knows them at a fraction of the cost.
+    unnamed = [*map(new, repeat(Proposed), zip(repeat(None), commands))]
+    return all(usual_puts(unnamed)) or all(map(is_harmless, commands))
 
 
 def is_harmless(command: Command) -> bool:
@@ -155,6 +160,8 @@ class Admission:
 
     def has_work(self) -> bool:
         """Whether a postponed request is due."""
+        if not (self.writes.line or self.reads.line):  # hot path
+            return False
         return self.writes.is_due() or self.reads.is_due()
 
     def refusals(self, now_ms: int) -> list[Reply]:

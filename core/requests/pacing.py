@@ -29,7 +29,7 @@ class Pacer(Generic[R]):
     """One line of requests. Work is in the unit of `core.mvcc.weight.work_of`."""
 
     __slots__ = (
-        "_is_releasing", "_line", "_line_bytes", "_proposed_work", "_waiting", "proposed",
+        "_is_releasing", "_line_bytes", "_proposed_work", "_waiting", "line", "proposed",
         "turn_work",
     )  # fmt: skip
 
@@ -41,20 +41,20 @@ class Pacer(Generic[R]):
         self._proposed_work = 0
         self.turn_work = 0
         """The work done without a proposal since the last release, or since a turn began."""
-        self._line: deque[_Postponed[R]] = deque()
+        self.line: deque[_Postponed[R]] = deque()
         self._line_bytes = 0
         self._is_releasing = False
 
     def is_due(self) -> bool:
         """Whether a request that waits may begin, or takes too much memory."""
-        return bool(self._line) and (self._line_bytes > POSTPONED_BYTES_MAX or self._has_room(0))
+        return bool(self.line) and (self._line_bytes > POSTPONED_BYTES_MAX or self._has_room(0))
 
     def lets_in(self, request: R, content: Put | Txn, now_ms: int) -> bool:
         """Whether a request may begin now. If not, it waits for `release` or `refusals`."""
-        if self._is_releasing or (not self._line and self._has_room(self.turn_work)):
+        if self._is_releasing or (not self.line and self._has_room(self.turn_work)):
             return True
         size_bytes = memory_bytes(content)
-        self._line.append(_Postponed(request, size_bytes, now_ms))
+        self.line.append(_Postponed(request, size_bytes, now_ms))
         self._line_bytes += size_bytes
         return False
 
@@ -69,13 +69,13 @@ class Pacer(Generic[R]):
     def release(self) -> Iterator[R]:
         """Yield the requests of a new turn. The caller takes in each anew, before the next."""
         self.turn_work, self._is_releasing = 0, True
-        while self._line and self._has_room(self.turn_work):
-            yield self._left(self._line.popleft())
+        while self.line and self._has_room(self.turn_work):
+            yield self._left(self.line.popleft())
         self._is_releasing = False
 
     def refusals(self, now_ms: int) -> Iterator[Reply]:
         """Answer the requests that have waited too long, and the newest beyond the memory."""
-        line = self._line
+        line = self.line
         while line and now_ms - line[0].since_ms >= POSTPONED_MS_MAX:
             yield Reply(self._left(line.popleft()).token, TOO_MANY_REQUESTS)
         while self._line_bytes > POSTPONED_BYTES_MAX:
