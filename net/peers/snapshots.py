@@ -338,8 +338,7 @@ class Snapshots:
 
         def read(result: object) -> None:
             if self._sending.get(peer) is not sending:
-                self._release(peer, sending.kept)
-                return
+                return  # Its end has released the copy, which another transfer may use by now.
             if isinstance(result, StoreDamaged):
                 self._give_up_copy(peer, sending, result)
                 return

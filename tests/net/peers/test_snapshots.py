@@ -10,7 +10,7 @@ import pytest
 from core.model.operations import Put
 from net.disk import DiskFull
 from net.peers import staging
-from net.peers.limits import BACKUP_KEPT_MS, PACE_MS
+from net.peers.limits import BACKUP_KEPT_MS, PACE_MS, STALL_MS
 from net.peers.staging import Part
 from net.peers.stream import Chunk, Outgoing
 from net.store.seal import copied
@@ -109,6 +109,32 @@ def test_a_stream_that_breaks_goes_on_where_it_was(world: PeerWorld) -> None:
     begun = [line["from-byte"] for line in told if line["msg"] == "receiving a snapshot"]
     assert len(begun) > 2
     assert begun == sorted(set(begun))
+    world.close()
+
+
+def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
+    world: PeerWorld,
+) -> None:
+    leader, away = lagging(world)
+    leader.holds_jobs = True
+    world.begin(away, range(1, 4))
+
+    def do_one_job(then_ms: int) -> None:
+        if leader.peers.jobs:
+            job, then = leader.peers.jobs.pop(0)
+            then(job.run())
+        world.run(then_ms, step_ms=250)
+
+    while [job.kind for job, _ in leader.peers.jobs] != ["read"]:
+        do_one_job(250)
+    # A defragmentation has the thread for so long; then the next transfer is slow, but moves.
+    world.run(STALL_MS + 5_000, step_ms=250)
+    for _ in range(8):
+        do_one_job(BACKUP_KEPT_MS // 7)
+    leader.holds_jobs = False
+    world.run(1_000)
+    assert len(keys(world.wholes[away])) == 30
+    assert leader.driver.metrics.peer(away).snapshot_send_failures == 1
     world.close()
 
 
