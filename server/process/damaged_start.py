@@ -92,11 +92,17 @@ def _cluster_of(config: Config, where: Directory) -> Joined | None:
 
 
 def _stored_cluster(where: Directory) -> Joined | None:
-    """Return ids and members as the store has them, if the damage has spared those pages."""
-    for path in _stores(where):
-        if (found := salvage.owner_of(where.disk, path, where.vfs)) is None:
+    """Return ids and members as the store has them, if the damage has spared those pages.
+
+    Only the oldest generation tells the ids: a received one has its sender's at first.
+    """
+    stores = [salvage.owner_of(where.disk, path, where.vfs) for path in _stores(where)]
+    if not stores or stores[-1] is None:
+        return None
+    identity = stores[-1][0]
+    for named, rows in filter(None, stores):
+        if named != identity:
             continue
-        identity, rows = found
         try:
             members, removed = from_rows(rows)
         except BrokenMemberError:

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 from pathlib import Path
 
 import attrs
@@ -15,6 +16,7 @@ from net.journal import JournalDamaged
 from net.observe.telemetry import SILENT
 from net.store.batch import Batch
 from net.store.errors import StoreDamaged
+from net.store.installing import install
 from net.store.meta import STATE_NOTE
 from net.store.store import Store
 from server.configuration.clustering import Joined, KnownMember
@@ -94,6 +96,14 @@ def test_a_damaged_member_rejoins_with_the_ids_and_members_of_its_store(tmp_path
     DAMAGE[what](tmp_path)
     assert rejoined_as(where) == JOINED
     assert (tmp_path / "state-1.db").exists()
+
+
+def test_a_received_store_that_still_has_the_id_of_its_sender_gives_no_id(tmp_path: Path) -> None:
+    where = stopped(tmp_path)
+    shutil.copy(tmp_path / "state-1.db", tmp_path / "received")
+    install(RealDisk(), f"{tmp_path}/received", str(tmp_path), generation=2, member_id=2)
+    DAMAGE["the journal"](tmp_path)
+    assert rejoined_as(where) == JOINED
 
 
 def test_damage_of_an_encrypted_store_is_told_from_a_wrong_key(tmp_path: Path) -> None:
