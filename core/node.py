@@ -739,17 +739,15 @@ class Node:
             for late in self._pending_reads.lose_to(overdue.round):
                 self._effects.append(Reply(late.token, errors.TIMED_OUT))
             self._effects += self._forwarded_requests.overdue(overdue.question)
-        if self._timeouts.is_leaderless(now_ms):
-            self._end_watches_that_want_a_leader()
-
-    def _end_watches_that_want_a_leader(self) -> None:
-        for stream in [each for each in self.hub.streams if each.wants_leader]:
-            self.hub.close(stream)
-            self._effects.append(EndStream(stream, errors.NO_LEADER))
+        if self._timeouts.ends_watches(now_ms):
+            for stream in [each for each in self.hub.streams if each.wants_leader]:
+                self.hub.close(stream)
+                self._effects.append(EndStream(stream, errors.NO_LEADER))
 
     def on_stands_aside(self, given: inputs.StandsAside) -> None:
         """Fail all that waits for the log, now and until further notice: clients move on."""
         self._steps = self._table()
+        self._timeouts.stands_aside(self.now_ms, is_aside=given.is_aside)
         if given.is_aside:
             aside = StandingAside(self._steps, self._emit, lambda: bool(self.leader))
             self._steps = aside.handlers()
@@ -757,7 +755,6 @@ class Node:
                 self._forget(sequence, errors.TIMED_OUT)
             for asked in self._pending_reads.lose_all():
                 self._emit(Reply(asked.token, errors.NO_LEADER))
-            self._end_watches_that_want_a_leader()
 
     def _emit(self, effect: Effect) -> None:
         self._effects.append(effect)

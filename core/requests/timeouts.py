@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 NO_LEADER_ELECTIONS = 3
 """Streams with `hasleader` metadata end after so many election timeouts without a leader, as in
-etcd."""
+etcd, and as many of standing aside: kube-apiserver lists everything again when its watches end."""
 
 
 class TimedOut(NamedTuple):
@@ -23,13 +23,16 @@ class TimedOut(NamedTuple):
 class RequestTimeouts:
     """Records when requests were made, and when the leader was lost. A limit of 0: none."""
 
-    __slots__ = ("_election_ms", "_leaderless_ms", "_looked_ms", "_marks", "_request_ms")
+    __slots__ = (
+        "_aside_ms", "_election_ms", "_leaderless_ms", "_looked_ms", "_marks", "_request_ms",
+    )  # fmt: skip
 
     def __init__(self, *, request_ms: int, election_ms: int) -> None:
         self._request_ms = request_ms
         self._election_ms = election_ms
         self._marks: deque[tuple[int, TimedOut]] = deque()
         self._leaderless_ms: int | None = 0
+        self._aside_ms: int | None = None
         self._looked_ms = -1
         """Time of the last call of `mark`: what was due by then has been handled."""
 
@@ -55,11 +58,21 @@ class RequestTimeouts:
         if self._leaderless_ms is None:
             self._leaderless_ms = now_ms
 
+    def stands_aside(self, now_ms: int, *, is_aside: bool) -> None:
+        """Record that the member begins or ceases to stand aside; it ticks often meanwhile."""
+        self._aside_ms = now_ms if is_aside else None
+
     def is_leaderless(self, now_ms: int) -> bool:
         """Whether there was no leader for `NO_LEADER_ELECTIONS` election timeouts."""
-        since = self._leaderless_ms
-        limit = self._election_ms * NO_LEADER_ELECTIONS
-        return bool(limit) and since is not None and now_ms - since >= limit
+        return self._has_lasted(self._leaderless_ms, now_ms)
+
+    def ends_watches(self, now_ms: int) -> bool:
+        """Whether the member was without a leader, or has stood aside, for that long."""
+        return self.is_leaderless(now_ms) or self._has_lasted(self._aside_ms, now_ms)
+
+    def _has_lasted(self, since_ms: int | None, now_ms: int) -> bool:
+        limit_ms = self._election_ms * NO_LEADER_ELECTIONS
+        return bool(limit_ms) and since_ms is not None and now_ms - since_ms >= limit_ms
 
     def wants_leader(self) -> bool:
         """Whether there is no leader, in a cluster that needs one."""

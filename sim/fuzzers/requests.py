@@ -204,8 +204,7 @@ class RequestsFuzzer(CoreFuzzer):
             self._due[token] = errors.NO_LEADER
         self._unsent.clear()
         ended = only(EndStream, self.step(inputs.StandsAside(is_aside=True)))
-        same("streams that end", [each.stream for each in ended], self._streams)
-        self._streams = []
+        same("streams that end at once", len(ended), 0)
         write, read = next(self.tokens), next(self.tokens)
         self._due[write] = errors.NO_LEADER
         self.step(inputs.CommandReceived(write, self.pick(*_WRITES), 0))

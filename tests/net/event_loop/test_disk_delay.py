@@ -109,7 +109,9 @@ def test_it_fails_requests_at_once_proposes_none_of_them_later_and_resumes(
     assert [answer(hung, each) for each in waiting] == [TIMED_OUT, NO_LEADER, NO_LEADER]
     hung.given.append(WatchOpened(late, 0, True))
     assert [ask(hung, each) for each in (Put(b"k", b"stale"), Range(b"k"))] == [NO_LEADER] * 2
-    assert hung.ended == [(needy, NO_LEADER), (late, NO_LEADER)]
+    assert hung.ended == [(late, NO_LEADER)]
+    run(world, 2_600)
+    assert hung.ended == [(late, NO_LEADER), (needy, NO_LEADER)]
     assert type(ask(hung, Range(b"k", serializable=True))) is RangeAnswer
     assert type(ask(other, Put(b"k", b"new"))) is PutAnswer
     hung.hangs = False
@@ -117,6 +119,17 @@ def test_it_fails_requests_at_once_proposes_none_of_them_later_and_resumes(
     assert told == [DiskState.LEFT_BEHIND, DiskState.RECOVERING, DiskState.KEEPS_UP]
     assert value(hung) == [b"new"]
     assert type(ask(hung, Put(b"k", b"again"))) is PutAnswer
+
+
+def test_one_sync_of_two_election_timeouts_ends_no_watch(world: PeerWorld) -> None:
+    leader, slow, _ = roles(world)
+    slow.given.append(WatchOpened(WatchStream(), 0, True))
+    slow.hangs = True
+    ask(leader, Put(b"k", b"v"), 2_000)
+    assert state(slow).stands_aside
+    slow.hangs = False
+    run(world, 3_000)
+    assert (state(slow), slow.ended) == (DiskState.KEEPS_UP, [])
 
 
 def test_a_leader_on_the_only_slow_disk_hands_over_once(world: PeerWorld) -> None:
