@@ -37,6 +37,16 @@ def generations(disk: Disk, directory: str) -> list[int]:
     return sorted(found)
 
 
+def is_of_a_generation(name: str) -> bool:
+    """Whether a file with this name is a store, or one of its companions."""
+    return _NAME.fullmatch(name) is not None
+
+
+def is_unfinished_copy(name: str) -> bool:
+    """Whether a file with this name is a snapshot that was being made, sent or received."""
+    return name.startswith("snapshot-") and ".tmp" in name
+
+
 def sweep(disk: Disk, path: str) -> None:
     """Delete a database file and its companions, durably; harmless if there are none."""
     gone = False

@@ -50,7 +50,7 @@ from net.store.encrypted_disk import (
     vfs_for,
 )
 from net.store.errors import StoreError
-from net.store.files import state_path
+from net.store.files import is_unfinished_copy, state_path
 from net.store.meta import (
     FOUNDERS_NOTE,
     JOURNAL_BEGINS,
@@ -370,7 +370,7 @@ def _check_format(where: Directory) -> None:
 def _sweep_snapshots(disk: Disk, data: str) -> None:
     """Delete copies for snapshots that were not sent before the last stop."""
     for name in disk.list_directory(data):
-        if name == TRIAL or (name.startswith("snapshot-") and ".tmp" in name):
+        if name == TRIAL or is_unfinished_copy(name):
             disk.unlink(f"{data}/{name}")
 
 

@@ -17,6 +17,7 @@ Rule: the next start finishes a move that was interrupted. All files are accesse
 port, so that the simulator can crash in the middle. Files that people wrote stay where they are.
 """
 
+import errno
 import json
 from collections.abc import Iterator
 from enum import StrEnum
@@ -29,6 +30,7 @@ from net.journal.scan import SUFFIX
 from net.peers.consent import Consent
 from net.peers.known_members import NAME as ACQUAINTANCES
 from net.store.encrypted_disk import plain_of
+from net.store.files import is_of_a_generation, is_unfinished_copy
 from server.cluster.join_file import joined_of, text_of
 from server.configuration.clustering import Joined
 from server.configuration.dqlite import JOIN
@@ -44,8 +46,6 @@ with these files, and then joined a cluster with another history. To read them, 
 on a copy of this folder. trine doctor reports this file until you delete it.
 """
 _MOVES_TO: Final = "movesTo"
-_OF_A_MEMBER: Final = ("state-", "snapshot-", ACQUAINTANCES)
-"""Prefixes of the files that are moved aside."""
 _FORMAT: Final = "format"
 
 
@@ -223,10 +223,17 @@ def _record(where: Directory, now: Rejoin) -> Rejoin:
 def _move_aside(where: Directory, aside: str) -> None:
     """Move the member's files into a folder. A journal elsewhere stays on its own file system."""
     disk = where.disk
-    base = where.data if where.journal.startswith(f"{where.data}/") else where.journal
     disk.make_directory(f"{where.data}/{aside}")
     _move(disk, where.data, f"{where.data}/{aside}", _members_files(disk, where.data))
-    _move(disk, where.journal, f"{base}/{aside}/journal", _segments(disk, where.journal))
+    if where.journal.startswith(f"{where.data}/"):
+        beside_store = f"{where.data}/{aside}/journal"
+        try:
+            _move(disk, where.journal, beside_store, _segments(disk, where.journal))
+        except OSError as error:
+            if error.errno != errno.EXDEV:  # The folder is a mount point, or a link.
+                raise
+            disk.remove_directory(beside_store)
+    _move(disk, where.journal, f"{where.journal}/{aside}/journal", _segments(disk, where.journal))
 
 
 def _move(disk: Disk, source: str, target: str, names: list[str]) -> None:
@@ -258,7 +265,12 @@ def _names(disk: Disk, directory: str) -> list[str]:
 
 
 def _members_files(disk: Disk, directory: str) -> list[str]:
-    return [name for name in _names(disk, directory) if name.startswith(_OF_A_MEMBER)]
+    """Return the files that a member wrote, and none that an operator put beside them."""
+    return [
+        name
+        for name in _names(disk, directory)
+        if name == ACQUAINTANCES or is_of_a_generation(name) or is_unfinished_copy(name)
+    ]
 
 
 def _segments(disk: Disk, directory: str) -> list[str]:

@@ -1,5 +1,6 @@
 """A member that joins anew keeps its old files, whenever the power fails."""
 
+import errno
 import json
 from pathlib import Path
 from random import Random
@@ -186,3 +187,38 @@ def test_folders_with_lost_writes_are_found(tmp_path: Path) -> None:
     for name in ("before-join-2", "other"):
         (tmp_path / name / LOST).touch()
     assert list(folders_with_lost_writes(RealDisk(), str(tmp_path))) == ["before-join-2"]
+
+
+def test_an_operators_files_with_like_names_are_neither_deleted_nor_moved() -> None:
+    theirs = {
+        f"/data/{name}": b"x" for name in ("snapshot-monday.db", "state-1.db.bak", "peers.crt")
+    }
+    for has_data in (False, True):
+        disk = SimDisk(Random(1)).holding({**OLD, **theirs, "/data/snapshot-1.tmp": b"own"})
+        leave(directory(disk), Return(JOINED, has_data), "T")
+        assert {path: data for path, data in files(disk).items() if "/before" not in path} == theirs
+
+
+class MountedJournal(RealDisk):
+    """The folder `journal` is another file system, by a mount or a link."""
+
+    def rename(self, old: str, new: str) -> None:
+        if ("/data/journal/" in old) != ("/data/journal/" in new):
+            raise OSError(errno.EXDEV, "Invalid cross-device link", old)
+        super().rename(old, new)
+
+
+def test_a_journal_that_is_mounted_in_the_data_directory_stays_on_its_disk(tmp_path: Path) -> None:
+    data = tmp_path / "data"
+    (data / "journal").mkdir(parents=True)
+    (data / "journal" / SEGMENT).write_bytes(b"journal")
+    (data / "state-1.db").write_bytes(b"store")
+    where = Directory(MountedJournal(), str(data), f"{data}/journal")
+    rejoin(where, Rejoin(JOINED, 77))
+    resume(where)
+    received(where)
+    whole(where, "T")
+    resume(where)
+    assert [each.name for each in (data / "before-join-T").iterdir()] == ["state-1.db"]
+    assert (data / "journal/before-join-T/journal" / SEGMENT).read_bytes() == b"journal"
+    assert (data / "journal" / SEGMENT).read_bytes() == b"new journal"
