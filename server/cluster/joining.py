@@ -92,6 +92,7 @@ def listed(config: Config) -> Joined:
         url for one in config.initial_cluster if one.name != config.name for url in one.peer_urls
     ]
     faults: list[str] = []
+    without_this: Sequence[KnownMember] = ()
     for url in others:
         try:
             cluster_id, members = _listing(config, url)
@@ -100,7 +101,10 @@ def listed(config: Config) -> Joined:
             continue
         mine = [each for each in members if own & set(each.peer_urls)]
         if not mine:
-            raise JoinError(_unknown(config, members))
+            # That member may lag, or have lost its own disk.
+            faults.append(f"{url}: it does not have the member list yet.")
+            without_this = max(without_this, members, key=len)
+            continue
         if not mine[0].name:
             # A member that ran before keeps its first list, while the cluster has changed since.
             _check_counts(config, members)
@@ -110,6 +114,8 @@ def listed(config: Config) -> Joined:
                 f"{config.data_dir}; remove it from the cluster and add it anew"
             )
         return Joined(cluster_id, mine[0].id, members)
+    if without_this:
+        raise JoinError(_unknown(config, without_this))
     told = "; ".join(faults) or "--initial-cluster names no other member"
     raise JoinError(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from "

@@ -168,3 +168,11 @@ def test_a_member_that_lost_its_disk_comes_back_with_the_list_of_its_first_start
     table[1]["isNamed"] = True
     with serving_control(lambda *_: (200, table, {"X-Etcd-Cluster-ID": "cc"})) as at:
         assert find(existing(at.url)).member_id == 0xC3
+
+
+@pytest.mark.parametrize("known", [(), (OLD,)])
+def test_a_member_that_has_lost_its_own_data_is_not_the_last_one_asked(
+    known: tuple[KnownMember, ...],
+) -> None:
+    with serving_control(telling(*known)) as lost, serving_control(telling(OLD, NEW)) as well:
+        assert find(existing(lost.url, well.url)).member_id == 0xC3
