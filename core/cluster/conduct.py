@@ -4,8 +4,8 @@
              -> `step_after`: whether it goes on in this directory
 
 A doubt holds the member back, and destroys nothing. It lasts until a later greeting with the same
-member removes it, or this member restarts. INV-DATA-KEPT: a directory with data is left only for
-the successor that a committed entry names.
+member removes it, it `lapses`, or this member restarts. INV-DATA-KEPT: a directory with data is
+left only for the successor that a committed entry names.
 """
 
 from collections.abc import Set
@@ -91,6 +91,15 @@ def _doubt(outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict) -> Do
     if Verdict.OTHER_LINEAGE in (mine, theirs):
         return Doubt.BESIDE
     return Doubt.UNFIT if claim.has_writes and not own.has_writes else Doubt.FORKED
+
+
+def lapses(doubt: Doubt, own: Claim) -> bool:
+    """Whether a doubt ends when its cause, a member outside the member list, has stopped.
+
+    No later greeting or removal would end it. An old copy may know none of today's members, so a
+    grave doubt stays unless a quorum has accepted this directory.
+    """
+    return doubt <= Doubt.BESIDE or own.is_current
 
 
 def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:

@@ -45,13 +45,14 @@ ADVICE: Final[Mapping[Matter, str]] = {
     Matter.BEGAN_ALONE: (
         "this member started a new cluster with an empty data directory, but another one lists it "
         "in an older cluster that has no quorum: if your data is there, stop this member and run "
-        "trine recover on the data directory of the other one"
+        "trine recover on the data directory of the other one. If you want the new cluster, stop "
+        "the members of the older one, and restart this one"
     ),
     Matter.TWO_HISTORIES: (
         "two members have different histories of this cluster, and each may hold acknowledged "
         "writes that the other lacks; both keep their files. Compare them with trine doctor, then "
         "run on each member of the history to give up: trine rejoin DIR. If the history to keep "
-        "has no quorum, run trine recover there"
+        "has no quorum, stop all members instead, and run trine recover there"
     ),
 }
 

@@ -20,6 +20,7 @@ from core.cluster.conduct import (
     conduct_of,
     doubt_after,
     is_answer,
+    lapses,
     must_ask,
     restrained,
     step_after,
@@ -44,7 +45,7 @@ from net.event_loop.driver import Driver
 from net.peers.consent import Consent
 from net.peers.hello import Contact, Hello
 from net.peers.known_members import KnownMembers
-from net.peers.limits import ASK_MS, STRANGERS_MAX
+from net.peers.limits import ASK_MS, STRANGER_GONE_MS, STRANGERS_MAX
 from net.raft.replicator import Withhold
 
 _SELF = 0
@@ -120,6 +121,8 @@ class Greeter:
     is_settled: bool = field(default=False, init=False)
     """Whether it has applied the entry that names its directory."""
     _doubts: dict[int, Doubt] = field(factory=dict[int, Doubt], init=False)
+    _silent_since_ms: dict[int, int] = field(factory=dict[int, int], init=False)
+    """For each member with a doubt or a dispute: about the time of its last greeting."""
     _answered: set[int] = field(factory=set[int], init=False)
     _unreached: set[int] = field(factory=set[int], init=False)
     _asks: bool = field(default=True, init=False)
@@ -325,14 +328,20 @@ class Greeter:
         self._asks = self._asks and now_ms < self._asks_until_ms
         self._review()
 
-    def keep_house(self) -> None:
-        """Forget removed members, and store landmarks that the journal is dropping."""
+    def keep_house(self, now_ms: int) -> None:
+        """Forget members that are gone and a needless consent; store landmarks of the journal."""
         state, stored = self.driver.node.state, self.acquaintances.record.landmarks
-        for peer in (self._doubts.keys() | self.disputes.keys()) & state.removed:
-            self._doubts.pop(peer, None)
-            self.disputes.pop(peer, None)
+        for peer in (self._doubts.keys() | self.disputes.keys()) - {_SELF}:
+            silent_ms = now_ms - self._silent_since_ms.setdefault(peer, now_ms)
+            if peer in state.removed or (silent_ms >= STRANGER_GONE_MS and self._lapses(peer)):
+                self._doubts.pop(peer, None)
+                self.disputes.pop(peer, None)
+                del self._silent_since_ms[peer]
         if not self.is_settled:
             self._review()
+        elif self.consent is not None and self._is_well():
+            # Its links stay open, so no greeting would end a consent given to the wrong member.
+            self.consent.withdraw()
         if state.applied_term != (self._landmarks[-1][1] if self._landmarks else 0):
             self._noted_landmarks()
         first_index = self.driver.journal.first_index
@@ -344,6 +353,14 @@ class Greeter:
         if not self._is_forgotten:
             self._is_forgotten = True
             self.when_forgotten(contacts)
+
+    def _lapses(self, peer: int) -> bool:
+        doubt = self._doubts.get(peer, Doubt.NONE)
+        return peer not in self._members() and lapses(doubt, self._summary())
+
+    def _is_well(self) -> bool:
+        """Whether a quorum of several has accepted this directory, and no member disputes it."""
+        return self.is_calm and not self.disputes and self._summary().is_current
 
     def _review(self) -> None:
         node = self.driver.node
@@ -452,6 +469,7 @@ class Greeter:
         doubt: Doubt,
     ) -> None:
         peer = hello.sender
+        self._silent_since_ms.pop(peer, None)
         if verdicts[0] is Verdict.OTHER_HISTORY:
             self.acquaintances.mark_foreign(peer, claim.lives[-1])
         self._doubts[peer] = doubt
@@ -469,7 +487,9 @@ class Greeter:
         is_admitted = self.standing is Standing.EMPTY and named == self.incarnation.number
         if is_admitted and not known.admit(named_at):
             return False
-        return known.meet(peer, Met(claim.incarnation, claim.lives[-1]), self._shown(claim))
+        met = Met(claim.incarnation, claim.lives[-1])
+        # A full disk must not cost the link for what was shown alone: see `propose`.
+        return known.meet(peer, met, self._shown(claim)) or known.meet(peer, met)
 
     def _shown(self, claim: Claim) -> tuple[int, int]:
         return claim.knows_life, self.incarnation.lives[-1]

@@ -18,6 +18,8 @@ HALF_OPEN_MAX: Final = 32
 """Most connections at a time whose greeting is not accepted yet."""
 STRANGERS_MAX: Final = 32
 """Most members outside the member list whose greetings are remembered."""
+STRANGER_GONE_MS: Final = 30_000
+"""One of them has stopped if it has not greeted for this long: it dials every `RETRY_MS_MAX`."""
 OUTBOX_BYTES_MAX: Final = 32 << 20
 """Outbox of one member; further messages are dropped, and the engine sends them again."""
 

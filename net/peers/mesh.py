@@ -208,7 +208,7 @@ class Mesh:
             self._look_ms = now_ms + ROSTER_MS
             self._follow_roster()
             if greeter is not None:
-                greeter.keep_house()
+                greeter.keep_house(now_ms)
                 self._judge_links(greeter)
                 self._tell_state(greeter)
                 self._warn_of_missing(greeter)

@@ -28,7 +28,7 @@ from net.peers.consent import Consent
 from net.peers.greeter import Greeter, Incarnation
 from net.peers.hello import REFUSALS, Contact, Hello, Refusal
 from net.peers.known_members import KnownMembers
-from net.peers.limits import ASK_MS
+from net.peers.limits import ASK_MS, STRANGER_GONE_MS
 from net.peers.mesh import Mesh
 from net.raft.replicator import Withhold
 from net.transport.application import Codec
@@ -263,10 +263,10 @@ def test_a_contradiction_makes_only_the_leader_that_sent_it_foreign() -> None:
 def test_landmarks_are_stored_once_the_journal_drops_them() -> None:
     told = greets(MeshWorld(1), 1, 101, driver := applied(1, NAMED))
     driver.engine.landmarks = ((1, 1), (9, 1), (10, 2))  # type: ignore[misc]
-    told.greeter.keep_house()
+    told.greeter.keep_house(0)
     assert told.greeter.acquaintances.record.landmarks == ()
     driver.journal.first_index, driver.engine.landmarks = 20, ()  # type: ignore[misc]
-    told.greeter.keep_house()
+    told.greeter.keep_house(0)
     assert told.greeter.acquaintances.record.landmarks == ((1, 1), (9, 1), (10, 2), (50, 2))
 
 
@@ -468,3 +468,52 @@ def test_where_no_majority_holds_one_state_the_cluster_is_to_stop() -> None:
     world.run(500)
     assert StatesDiffer(2) in told[1].given
     assert all(each.forgotten == [] for each in told.values())
+
+
+def test_consent_on_a_member_that_is_well_ends_without_a_new_greeting() -> None:
+    world = MeshWorld(2)
+    told = [greets(world, each, NAMED[each], applied(each, NAMED)) for each in (1, 2)]
+    world.run(2_000, step_ms=50)
+    consents = [each.greeter.consent for each in told if each.greeter.consent is not None]
+    for consent in consents:
+        consent.give()
+    world.run(1_000, step_ms=50)
+    assert [each.is_given for each in consents] == [False, False]
+
+
+def test_members_from_before_a_restore_are_forgotten_once_they_have_stopped() -> None:
+    world = MeshWorld(2)
+    restored = greets(world, 1, 999, driver := applied(1, {1: 999}), lineage=7)
+    unknown_member(world, leader=2)
+    world.run(2 * STRANGER_GONE_MS, step_ms=500)
+    assert matters(restored) == {2: Matter.TWO_HISTORIES}
+    world.kill(2)
+    world.run(STRANGER_GONE_MS + 1_000, step_ms=500)
+    assert (matters(restored), restored.greeter.is_calm) == ({}, True)
+
+    cast(SimpleNamespace, driver.engine).members = {1: True, 4: True, 5: True}
+    cast(SimpleNamespace, driver.engine.role).leader = 0
+    restored.greeter.review()
+    assert not restored.greeter.refuses_clients
+
+
+def test_an_old_copy_goes_on_abstaining_when_the_stranger_that_showed_it_has_stopped() -> None:
+    world = MeshWorld(2)
+    copy = greets(world, 1, 101, applied(1, {1: 101}, leader=0, index=5, end=5))
+    unknown_member(world, leader=2)
+    world.run(3_000, step_ms=100)
+    world.kill(2)
+    world.run(2 * STRANGER_GONE_MS, step_ms=500)
+    assert (copy.greeter.conduct, matters(copy)) == (Conduct.ABSTAINS, {2: Matter.OUTDATED})
+
+
+def test_a_disk_that_refuses_every_write_costs_no_link_to_a_known_directory(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    world = MeshWorld(2)
+    one, _ = (greets(world, each, NAMED[each], applied(each, NAMED)) for each in (1, 2))
+    world.run(2_000, step_ms=50)
+    monkeypatch.setattr(one.greeter.acquaintances, "_write", lambda _: False)
+    world.nodes[1].mesh.end(2, "to greet again")
+    world.run(3_000, step_ms=50)
+    assert world.nodes[1].linked == {2}
