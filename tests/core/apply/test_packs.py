@@ -11,7 +11,6 @@ from core.model.errors import Failure
 from core.model.limits import GROWTH_PER_BYTE_MAX, PROPOSALS_WAITING_MAX
 from core.model.operations import Put
 from core.mvcc.invariants import check
-from core.requests import pacing
 from net.native import twins
 from sim.environment.swapping import swapped
 from tests.support.long_packs import ORIGIN, REQUEST_BYTES_MAX, commit, new_node, random_pack
@@ -31,12 +30,14 @@ def contents(state) -> tuple:
 @pytest.mark.parametrize("seed", range(6))
 def test_effects_and_state_are_those_of_single_commands(seed, native) -> None:
     chance, together, single = Random(seed), new_node(), new_node()
-    # A pack of one member would not have so many costly commands.
-    with twins.chosen(native=native), swapped(pacing, "TURN_WORK_MAX", 1 << 40):
+    with twins.chosen(native=native):
         while single.state.revision < 1100:  # Beyond one chunk of the change log.
             commands = random_pack(chance, single.state)
             given = [CommandReceived(at, each, 1) for at, each in enumerate(commands)]
-            proposed = [single.step(each)[0]._replace(payload=b"") for each in given]
+            if single.admits_all(given):
+                proposed = [single.step(each)[0]._replace(payload=b"") for each in given]
+            else:  # One by one some would wait: they are costly, or an alarm stands.
+                proposed = single.step(CommandsReceived(given))
             assert together.step(CommandsReceived(given)) == proposed
             pack = (commands, proposed[0].sequence, chance.choice((ORIGIN, ORIGIN, ORIGIN + 1)))
             with swapped(node_module, "COMMANDS_MIN", 1000):
