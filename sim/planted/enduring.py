@@ -271,6 +271,12 @@ def full_disk_half_applies() -> Generator[None]:
     klass="liveness/no-space",
     engine="raft",
     members=3,
+    spares=0,
+    operations=100,
+    value_bytes=10,
+    duration_ms=8_000,
+    nemesis_ms=1_000,
+    quota_bytes=1 << 40,
     workload="register",
     faults=["disk"],
     directed=script(
