@@ -140,6 +140,7 @@ def restrained(verdict: Verdict, conduct: Conduct, claim: Claim | None) -> Verdi
 def step_after(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
     """Return where a member goes on after a greeting that left it with `doubt`."""
     is_other = mine in _OTHER or theirs in _OTHER
-    if own.successor and claim.names_you[0] == own.successor and (not is_other or gives_way(own)):
+    is_replaced = own.successor != 0 and claim.names_you[0] == own.successor
+    if is_replaced and (not is_other or gives_way(own, claim)):
         return Step.REJOINS
     return Step.JOINS if own.is_blank and doubt >= Doubt.OUTDATED else Step.STAYS

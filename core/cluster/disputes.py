@@ -75,9 +75,9 @@ def matter_of(
     if mine in _OTHER or theirs in _OTHER:
         if claim.is_blank:
             return None
-        if gives_way(own) and claim.has_leader:
+        if gives_way(own, claim) and claim.has_leader:
             return _own_matter(own, they_replace=they_replace)
-        if gives_way(claim) and own.leader:
+        if gives_way(claim, own) and own.leader:
             return _other_matter(outlook, claim)
         if outlook.begins_alone:
             return Matter.BEGAN_ALONE

@@ -204,16 +204,21 @@ def applicant(outlook: Outlook, claim: Claim, verdict: Verdict) -> int:
     if not (outlook.replaces or claim.is_given_up):
         return 0
     if verdict in (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE):
-        return claim.successor if gives_way(claim) else 0
+        return claim.successor if gives_way(claim, own) else 0
     if verdict is Verdict.WAITS and claim.standing == Standing.EMPTY:
         return claim.incarnation
     is_out = claim.abstains or verdict in (Verdict.WAITS, Verdict.OUTDATED)
     return claim.successor if is_out and claim.applied_index <= outlook.applied_index else 0
 
 
-def gives_way(claim: Claim) -> bool:
-    """Whether a directory may be replaced by the data of another history."""
-    return claim.is_given_up or claim.began_alone or not claim.has_writes
+def gives_way(claim: Claim, other: Claim) -> bool:
+    """Whether a directory may be replaced by the data of another history, that of `other`."""
+    if claim.is_given_up or claim.began_alone:
+        return True
+    if claim.standing == Standing.FOUNDING and not claim.is_blank:
+        # A restored backup. Its own cluster has all that it has; one founded anew has less.
+        return other.has_writes and other.applied_index >= claim.applied_index
+    return not claim.has_writes
 
 
 def supersedes(member: Member | None, applied_index: int, claim: Claim) -> bool:

@@ -81,9 +81,15 @@ class Departures:
         self._stop = stop
         self._log = log
         self._is_on_new_files = is_on_new_files
+        self._is_ending = False
         greeter.when_forgotten = self._departs
         greeter.when_changed = self._changed
         self._changed()
+
+    def end(self) -> None:
+        """Have the process end with this run. Its next start finds any reason to restart anew."""
+        self._is_ending = True
+        self.restart = None
 
     def _changed(self) -> None:
         greeter = self._greeter
@@ -108,7 +114,7 @@ class Departures:
         self._restart_with(lambda where, _: rejoin(where, wanted))
 
     def _restart_with(self, restart: Restart) -> None:
-        if self.restart is None:
+        if self.restart is None and not self._is_ending:
             self.restart = restart
             self._port.refuse_clients(NO_LEADER)
             self._stop()

@@ -149,7 +149,8 @@ async def _run(
         async with trio.open_nursery() as nursery:
             where = ground.directory(config)
             monitor = partial(Monitor, opened, endpoint, config, where, log, nursery)
-            running = Running(opened, port, reactor, monitor)
+            end = None if departures is None else departures.end
+            running = Running(opened, port, reactor, monitor, when_stopped=end)
             await ground.attend(nursery, running, log)
             nursery.start_soon(_guard_reserve, opened, where, ground, log)
             attendance.start(nursery)

@@ -16,7 +16,7 @@ from typing import Protocol, TypeVar
 from wsgiref.handlers import format_date_time
 
 import trio
-from attrs import evolve, frozen
+from attrs import evolve, field, frozen
 
 from core.node import NodeConfig
 from net.disk import RealDisk, RealLock, keep_private
@@ -69,12 +69,16 @@ class Running:
     reactor: Reactor
     make_monitor: Callable[[Callable[[], None]], Monitor] | None = None
     """Takes what stops the member. Only for a real machine."""
+    when_stopped: Callable[[], None] | None = field(default=None, kw_only=True)
+    """Called by `stop`, first of all."""
 
     def stop(self, grace_ms: int) -> None:
         """Transfer leadership, disconnect clients, and stop once all open requests are answered.
 
         It takes at most the timeout of the transfer and `grace_ms`.
         """
+        if self.when_stopped is not None:
+            self.when_stopped()
         self.port.hand_over(lambda: self._leave(grace_ms))
 
     def _leave(self, grace_ms: int) -> None:

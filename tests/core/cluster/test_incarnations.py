@@ -171,6 +171,7 @@ def test_a_greeting_is_judged(name: str) -> None:
 
 
 LEADER = outlook(leads=True)
+BACKUP = claim(FOUNDING, lineage=7, applied_index=20, has_writes=False)
 APPLICANTS = {
     "an empty directory applies itself": (LEADER, claim(EMPTY), WAITS, 200),
     "an old copy sends its successor": (LEADER, claim(), OUTDATED, 201),
@@ -183,6 +184,11 @@ APPLICANTS = {
     "another history with writes stays": (LEADER, claim(), FORKED, 0),
     "another lineage too": (LEADER, claim(), OTHER, 0),
     "one without writes gives way": (LEADER, claim(has_writes=False), FORKED, 201),
+    "a backup that is restored beside its cluster too": (LEADER, BACKUP, OTHER, 201),
+    "not beside a cluster with less": (LEADER, BACKUP._replace(applied_index=51), OTHER, 0),
+    "nor beside one without writes": (
+        outlook(leads=True, own={"has_writes": False}), BACKUP, OTHER, 0,
+    ),
     "a first member that began alone too": (LEADER, claim(began_alone=True), FORKED, 201),
     "and one that is given up": (LEADER, claim(is_given_up=True), FORKED, 201),
     "none, with replacement off": (LEADER._replace(replaces=False), claim(EMPTY), WAITS, 0),
