@@ -22,7 +22,9 @@ def test_a_member_that_is_told_to_stop_does_not_restart(
     events: list[str], restarts: bool, stops: int
 ) -> None:
     greeter = SimpleNamespace(refuses_clients=True, is_settled=False)
-    port = cast(ClientPort, SimpleNamespace(refuse_clients=lambda _: None, hand_over=lambda _: None))
+    port = cast(
+        ClientPort, SimpleNamespace(refuse_clients=lambda _: None, hand_over=lambda _: None)
+    )
     stopped: list[None] = []
     departures = Departures(
         cast(Greeter, greeter), port, lambda: stopped.append(None), SILENT, is_on_new_files=True
