@@ -29,6 +29,8 @@ from core.mvcc.superseded import framed_size
 
 _PART_BYTES = 256
 """The memory of a parsed compare or operation without its keys and value."""
+_SIZED_KEYS_MAX = 8192
+"""`work_of` adds up the sizes of so many keys of a range: about a millisecond."""
 
 
 def is_light(txn: Txn) -> bool:
@@ -46,6 +48,7 @@ def work_of(state: State, op: Put | Txn, put_bytes_max: int) -> int:
     """Return about how much work a request is, with both branches: see `PART_WORK`.
 
     A value that `ignore_value` keeps counts as the largest put, since one may come before it.
+    So does each key of a long or old range; a short one counts as what it holds and one such put.
     """
     branch = _Branch(state, (), (op,))
     live, keys, size_bytes = state.index.live, branch.compared(), 0
@@ -56,6 +59,8 @@ def work_of(state: State, op: Put | Txn, put_bytes_max: int) -> int:
             visited = branch.visited(query)
             keys += visited
             copied_bytes = 0 if query.count_only else _copied_keys(query, visited) * put_bytes_max
+            if copied_bytes > put_bytes_max and query.revision <= 0 and visited <= _SIZED_KEYS_MAX:
+                copied_bytes = min(copied_bytes, branch.held_bytes(query, visited) + put_bytes_max)
             size_bytes += min(copied_bytes, state.resident_bytes)
         elif query.key in live:
             size_bytes += live[query.key].value_size
@@ -140,6 +145,12 @@ class _Branch:
             keys += self._live(query)
         fetched = 0 if query.count_only else fetch_limit(query) or keys
         return min(keys, fetched + counted)
+
+    def held_bytes(self, query: Range, count: int) -> int:
+        """Return the size of the first `count` live keys of a range, with their values."""
+        index = self._state.index
+        low, high = index.positions(query.key, span_end(query.key, query.range_end))
+        return sum(map(framed_size, index.versions_between(low, min(high, low + count))))
 
     def copied_bytes(self, query: Range, counts: PageCounts) -> int:
         """Return about how many bytes a read returns, or goes through in order to sort."""

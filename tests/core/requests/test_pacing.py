@@ -38,6 +38,7 @@ def offer_all(world: World, command: Command, count: int) -> None:
         (txn(Range(b"large"), Range(b"none")), 3 * PART + 300),
         (txn(ALL._replace(count_only=True)), 2 * PART),
         (txn(ALL._replace(limit=1)), 2 * PART + 2 + 100),
+        (txn(ALL), 2 * PART + 100 + 1 + 100),
     ],
 )
 def test_work_counts_parts_visited_keys_and_copied_bytes(
@@ -69,6 +70,13 @@ def test_costly_writes_are_proposed_a_few_at_a_time_and_cheap_ones_pass(
         world.commit()
         world.outcome(world.node.work())
     assert (packs, world.node.has_work()) == ([3, 2, 1], False)
+
+
+def test_transactions_that_list_small_values_of_a_large_store_go_together() -> None:
+    world = World(keys(100), *(Put(b"large%d" % n, bytes(1 << 20)) for n in range(8)),
+                  config=attrs.evolve(CONFIG, request_bytes_max=1 << 20))  # fmt: skip
+    offer_all(world, txn(Put(b"a"), ALL), 50)
+    assert len(world.proposals) == 50
 
 
 def test_a_value_that_grows_under_puts_that_keep_it_passes_the_quota_by_little(
