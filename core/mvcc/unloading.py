@@ -16,7 +16,7 @@ from core.auth import users
 from core.management.database import all_stored
 from core.model import members
 from core.model.incremental import Steps
-from core.model.records import Version
+from core.model.records import Version, row_hash_of
 from core.mvcc.loading import Facts, Row, load, versions_of
 from core.mvcc.state import HASH_MASK, State
 
@@ -80,6 +80,16 @@ def in_order(image: Image) -> Steps[list[Version]]:
         ordered += sorted(shelves.pop(shelf), key=_number)
         yield
     return ordered
+
+
+def are_intact(versions: Sequence[Version]) -> Steps[bool]:
+    """Whether each put still has the hash that it was made with. A delta keeps none, and passes."""
+    for start in range(0, len(versions), ROWS_MAX):
+        puts = (each for each in versions[start : start + ROWS_MAX] if each.version)
+        if any(row_hash_of(each.framed) != each.row_hash for each in puts):
+            return False
+        yield
+    return True
 
 
 def row_chunks(ordered: Iterable[Version], subs: Mapping[int, int]) -> Iterator[list[Row]]:

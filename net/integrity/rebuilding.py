@@ -12,7 +12,7 @@ from attrs import evolve
 
 from core.model.incremental import Steps
 from core.model.records import Version
-from core.mvcc.unloading import Image, hash_of, have_same_tables, in_order, row_chunks
+from core.mvcc.unloading import Image, are_intact, hash_of, have_same_tables, in_order, row_chunks
 from net.backup.facts import facts_in
 from net.disk import Disk, drop_cached
 from net.store import connection, files, meta, seal
@@ -21,6 +21,8 @@ from net.store.connection import Database
 from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreError, disk_errors
 from net.store.store import Copy, write_rows
+
+_BAD_MEMORY = "the data in memory does not match its hash: check the machine's memory"
 
 
 def rebuilding(
@@ -33,6 +35,9 @@ def rebuilding(
     generation = max(files.generations(disk, directory), default=0) + 1
     path = files.state_path(directory, generation)
     ordered = yield from in_order(image)
+    # The state's hash does not cover superseded versions, which the old store may still have right.
+    if not (yield from are_intact(ordered)):
+        raise StoreError(_BAD_MEMORY)
     try:
         with disk_errors(path):
             seal.lay_out(path, vfs=vfs)
@@ -110,4 +115,4 @@ def _verifying(database: Database, image: Image, ordered: Sequence[Version]) -> 
 
     found = yield from hash_of(facts, map(compared, row_chunks(ordered, image.subs)))
     if found != image.state_hash or not have_same_tables(facts, image.facts):
-        raise StoreError("the data in memory does not match its hash: check the machine's memory")
+        raise StoreError(_BAD_MEMORY)

@@ -147,6 +147,22 @@ def test_a_value_that_changed_in_memory_is_never_stored(tmp_path: Path) -> None:
     member.restarted().close()
 
 
+def test_an_old_value_that_changed_in_memory_does_not_replace_the_stored_one(
+    tmp_path: Path,
+) -> None:
+    member = Alone(directory(tmp_path)).fill()
+    older = member.state.index.history[b"marked"]
+    older[0] = older[0]._replace(framed=older[0].framed.replace(b"finds", b"binds"))
+    member.verify()
+    member.settle()
+    assert (stores(tmp_path), member.maintenance.repair.phase) == (["state-1.db"], Phase.DAMAGED)
+    assert "check the machine's memory" in member.lines[-1]
+    member.close()
+    member = Alone(member.where)
+    assert member.state.index.history[b"marked"][0].value == MARK
+    member.close()
+
+
 def simulated(disk: SimDisk, name: str, *, is_encrypted: bool = False) -> tuple[Directory, SimVfs]:
     vfs = SimVfs(name, disk, Random(3))
     where = Directory(disk, "/d", "/d/journal", name, segment_bytes=64 << 10, reserve_bytes=0)
