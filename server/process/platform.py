@@ -159,6 +159,7 @@ class OsPlatform:
 
     def listen(self, config: Config, log: Logger, boundary: Boundary = NO_BOUNDARY) -> Sockets:
         """Bind the listening sockets. Raises ListenError and TlsConfigError."""
+        self._forget_last_run()
         keep_private()
         _raise_file_limit(log)
         listeners = _listeners(config, log)
@@ -168,6 +169,16 @@ class OsPlatform:
         self._manager.client_urls = self._urls[: len(config.listen_client)]
         self._sockets = EpollSockets(listeners, log, boundary=boundary)
         return self._sockets
+
+    def _forget_last_run(self) -> None:
+        """Free the data of a member that restarts in this process, before it loads any again.
+
+        The parts of a run refer to each other, and are frozen (`_each_second`).
+        """
+        if self._reactor is not None:
+            self._reactor = self._sockets = None
+            gc.unfreeze()
+            gc.collect()
 
     def directory(self, config: Config) -> Directory:
         """Return the data directory and the journal's, on the real disk.

@@ -19,6 +19,7 @@ from core.management.commands import insert
 from core.management.database import Management
 from core.management.tables import TrustedKey
 from core.model.operations import MemberUpdate
+from core.mvcc.state import State
 from core.node import Node
 from net.observe.telemetry import Logger
 from net.transport.listen import PeerInfo
@@ -85,7 +86,14 @@ class Keeper:
         trust.assume((*self._copy.keys, self._own))
 
     async def run(self) -> None:
-        """Run without end."""
+        """Run until it is cancelled."""
+        try:
+            await self._keep()
+        finally:
+            # The trust store outlives a restart in this process, and must not hold the old data.
+            self._trust.follow(State)
+
+    async def _keep(self) -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._renew)
             nursery.start_soon(self._enforce)
