@@ -30,8 +30,14 @@ class LowStorage:
     """Logs each shortage once, and carries out the configured action while it lasts."""
 
     def __init__(
-        self, setting: StorageWatch, port: ClientPort, stop: Callable[[], None], log: Logger
+        self,
+        setting: StorageWatch,
+        port: ClientPort,
+        stop: Callable[[], None],
+        log: Logger,
+        votes: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._votes = votes
         self.setting = setting
         self._port = port
         self._stop = stop
@@ -51,6 +57,8 @@ class LowStorage:
                  free_bytes=free, least_bytes=least_bytes, action=action)  # fmt: skip
         if not self._is_low or self._is_acting or action == "none":
             return
+        if action == "handover" and not self._votes():
+            return  # A stand-by would become a spare, and the leader would undo that.
         self._is_acting = True
         if action == "terminate":
             self._stop()

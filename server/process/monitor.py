@@ -57,7 +57,9 @@ class Monitor:
         self._memory = LowMemory(log)
         self._pages = HugePages(log)
         watch = config.storage_watch
-        self._storage = None if watch is None else LowStorage(watch, endpoint.port, stop, log)
+        self._storage = None
+        if watch is not None:
+            self._storage = LowStorage(watch, endpoint.port, stop, log, self._votes)
         self._ticks = 0
         self._applied_index = 0
         opened.driver.on_disk_state = DiskReports(log, where.journal).changed
@@ -94,6 +96,10 @@ class Monitor:
         storage = self._storage
         if storage is not None and not self._ticks % ceil(storage.setting.interval_ms / 1000):
             storage.check(self._free_bytes())
+
+    def _votes(self) -> bool:
+        node = self._opened.driver.node
+        return not node.membership.is_learner(node.state)
 
     def _measure(self) -> None:
         self._instruments.measure()
