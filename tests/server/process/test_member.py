@@ -81,7 +81,8 @@ def test_a_restart_in_the_process_frees_the_data_of_the_run_before(
         ground: OsPlatform, nursery: trio.Nursery, running: Running, log: Logger
     ) -> None:
         await attend(ground, nursery, running, log)
-        assert (greeter := running.opened.greeter) is not None
+        greeter = running.opened.greeter
+        assert greeter is not None
         if len(states) == 1:
             greeter.departure = Departure(Step.JOINS, 5, Contact(2, "", ()), False)
             greeter.forgotten(())
