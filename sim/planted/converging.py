@@ -136,10 +136,10 @@ def old_release_skips_what_it_does_not_know() -> Generator[None]:
     snapshot_entries=20,
     faults=["process", "partition", "operations"],
     directed=script(
-        *(ask(900 + 20 * n, AskPut("k", str(n)), member=n % 2) for n in range(250)),
-        fault(1_200, "isolate", member=2, ms=3_000),
+        *(ask(900 + 30 * n, AskPut("k", str(n)), member=n % 2) for n in range(250)),
+        fault(1_200, "isolate", member=2, ms=4_500),
         snapshot_entries=20,
-        end_ms=7_000,
+        end_ms=9_000,
     ),
 )
 def pack_applied_twice_after_a_snapshot() -> Generator[None]:

@@ -9,6 +9,8 @@ result.
 
 from collections.abc import Callable, Generator
 
+from attrs import evolve
+
 from core.cluster import pending_change
 from core.cluster.reconfig_check import LeaderView
 from core.model.errors import Failure
@@ -232,7 +234,7 @@ def raft_counts_entries_of_earlier_terms() -> Generator[None]:
     engine="raft",
     members=3,
     klass="raft-safety/INV-VOTE-UP-TO-DATE",
-    directed=_FALLS,
+    directed=lambda: evolve(_FALLS(), seed=2),
 )
 def raft_votes_for_shorter_logs() -> Generator[None]:
     """A member votes for a candidate whose log lacks entries that its own log has."""

@@ -10,6 +10,7 @@ without an answer must show them.
 from collections.abc import Generator, Sequence
 from random import Random
 
+from net.peers import backoff
 from net.raft.engine import RaftEngine
 from net.raft.follower import Follower
 from net.raft.log import RaftLog
@@ -121,7 +122,7 @@ def journal_loses_its_last_record() -> Generator[None]:
         *(
             fault(at, "reset", **{"from": a, "to": b})
             for a, b, step_ms in ((0, 1, 37), (1, 2, 41), (0, 2, 43))
-            for at in range(1_000, 20_000, 5 * step_ms)
+            for at in range(1_000, 20_000, 10 * step_ms)
         ),
         engine="raft",
         clients=8,
@@ -146,10 +147,11 @@ def raft_truncates_without_a_conflict() -> Generator[None]:
         return rewinds(self, upto, stamp)
 
     # The leader moves back one entry after each rejection, so that single entries are sent again
-    # without those behind them.
+    # without those behind them. Broken links are dialled again at once.
     with (
         swapped(RaftRules, "append", whole),
         swapped(Progress, "rewinds", anew),
+        swapped(backoff, "RETRY_MS_MAX", 1),
     ):
         yield
 
