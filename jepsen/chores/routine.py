@@ -77,6 +77,7 @@ class Routine:
     findings: list[Finding] = field(factory=list[Finding])
     notes: list[str] = field(factory=list[str])
     _over: threading.Event = field(factory=threading.Event)
+    _finished: set[str] = field(factory=set[str])
     _threads: list[threading.Thread] = field(factory=list[threading.Thread])
 
     @property
@@ -97,8 +98,12 @@ class Routine:
             self.faults.stop()
 
     def verify(self, history: History) -> None:
-        """Judge the backups, which needs the whole history, and the machines still."""
+        """Stop the members, which would take more backups, and judge those of the run."""
+        for number in range(self.cluster.slots):
+            self.cluster.kill(number)
         for chore in self.chores:
+            if chore.name not in self._finished:
+                self._found(chore, ClusterError("the harness did not finish this chore"))
             if isinstance(chore, Backups):
                 found, note = chore.verify(self.cluster, history)
                 self.findings += found
@@ -123,6 +128,7 @@ class Routine:
         said = self._finish(chore, chance) if wait_until(self._is_healed, HEAL_S) else ""
         done = f"{chore.name}: {turns[True]} turns done, {turns[False]} failed{last_error}"
         self.notes.append("; ".join(filter(None, (done, said))))
+        self._finished.add(chore.name)
 
     def _finish(self, chore: Chore, chance: Random) -> str:
         try:

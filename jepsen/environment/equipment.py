@@ -16,7 +16,7 @@ from jepsen.clients.channels import TlsEndpoint
 from jepsen.environment.cluster import ClusterError, Need
 from jepsen.environment.servers import Server, Trine, environment
 
-BACKUP_S: Final = 20
+BACKUP_S: Final = 30
 """The interval of scheduled backups."""
 TOOL_S: Final = 120.0
 _KEY_BYTES: Final = 32

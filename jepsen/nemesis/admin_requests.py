@@ -128,7 +128,8 @@ def wait_until(holds: Callable[[], bool], patience_s: float) -> bool:
 
 def is_settled(cluster: Cluster) -> bool:
     """Whether all founding members vote, follow one leader and have caught up with each other."""
-    reported = statuses(cluster)
+    # The machine after the spare one joins and leaves at its own times.
+    reported = {n: each for n, each in statuses(cluster).items() if n <= cluster.size}
     if (
         not reported.keys() >= set(range(cluster.size))
         or len({e.leader for e in reported.values()}) != 1

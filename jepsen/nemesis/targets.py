@@ -45,8 +45,9 @@ def choose_members(who: str, cluster: Cluster, chance: Random) -> tuple[int, ...
 
 
 def _leading(cluster: Cluster) -> list[int]:
+    """Return the leader, unless it is the machine that a chore controls."""
     found = leader(cluster)
-    return [] if found is None else [found]
+    return [] if found is None or found > cluster.size else [found]
 
 
 def _some(among: Sequence[int], count: int, chance: Random) -> list[int]:

@@ -297,6 +297,7 @@ class _Run:
         ]
         notes = [f"{machines.custody.compared} sound directories: {len(found)} were given up"]
         if self.routine is not None:
+            self.say("judging the chores")
             self.routine.verify(history)
             found += self.routine.findings
             notes += self.routine.notes

@@ -12,6 +12,7 @@ from jepsen.environment.cluster import Cluster, ClusterError, Need
 from jepsen.nemesis.admin_requests import wait_until
 from jepsen.nemesis.fault import FindingError
 from jepsen.nemesis.selection import MissingNeedError
+from sim.histories.history import History
 from tests.jepsen.nemesis.fake_cluster import FakeCluster
 
 
@@ -42,6 +43,7 @@ def done(chore: Scripted, path: Path) -> tuple[list[str], list[str]]:
     routine = Routine([chore], FakeCluster(path), 1, lambda: 0, None, over=chore.over)
     routine.begin()
     assert wait_until(lambda: routine.is_over, 60)
+    routine.verify(History())
     return [each.why for each in routine.findings], routine.notes
 
 
@@ -58,6 +60,13 @@ def test_wrong_behaviour_is_a_finding_at_any_time(tmp_path: Path) -> None:
 
 def test_a_failure_on_the_healed_cluster_is_a_finding(tmp_path: Path) -> None:
     assert done(Scripted([None], ClusterError("no leader")), tmp_path)[0] == ["scripted: no leader"]
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
+def test_a_run_does_not_pass_if_a_chore_has_crashed(tmp_path: Path) -> None:
+    assert done(Scripted([KeyError()]), tmp_path)[0] == [
+        "scripted: the harness did not finish this chore"
+    ]
 
 
 def test_a_chore_that_cannot_work_is_left_out_of_all_and_refused_by_name(tmp_path: Path) -> None:
