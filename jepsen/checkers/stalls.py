@@ -1,7 +1,8 @@
 """Measures how long writes and lease renewals stall while a disk hangs, and finds ended leases.
 
 It is meant for a run in which clients write and renew through every member several times a second,
-until the load ends. Only members whose disk answers are judged.
+until the load ends. Only members whose disk answers, and that have recovered from their own hang,
+are judged.
 """
 
 from collections.abc import Iterator, Sequence
@@ -34,11 +35,16 @@ class Stall(NamedTuple):
 def stalls_of(history: History, nemesis: str) -> list[Stall]:
     """Return for each fault of a nemesis the longest stall of writes, and that of renewals."""
     faults = [each for each in history.faults if each.what == nemesis]
-    return [
-        max(_stalls(history.calls, what, on, off.time_us + AFTER_US))
-        for on, off in zip(faults[::2], faults[1::2], strict=True)
-        for what in (WRITES, RENEWALS)
-    ]
+    ons, offs = faults[::2], faults[1::2]
+    stalls: list[Stall] = []
+    for turn, (on, off) in enumerate(zip(ons, offs, strict=True)):
+        until_us = min([off.time_us + AFTER_US, *(each.time_us for each in ons[turn + 1 :])])
+        members = {each.member for each in history.calls} - set(on.members)
+        if turn:
+            members = members - _behind(history.calls, offs[turn - 1], on.time_us) or members
+        for what in (WRITES, RENEWALS):
+            stalls.append(max(_stalls(history.calls, members, what, on, until_us)))
+    return stalls
 
 
 def judge_stalls(history: History, stalls: Sequence[Stall], limit_us: int) -> list[Finding]:
@@ -66,8 +72,16 @@ def judge_stalls(history: History, stalls: Sequence[Stall], limit_us: int) -> li
     return found
 
 
-def _stalls(calls: Sequence[Call], what: str, hang: Fault, until_us: int) -> Iterator[Stall]:
-    for member in {each.member for each in calls} - set(hang.members):
+def _behind(calls: Sequence[Call], returned: Fault, now_us: int) -> set[int]:
+    """Return the members that have acknowledged no write since their disk returned."""
+    since = (each for each in calls if returned.time_us <= each.returned_us <= now_us)
+    return set(returned.members) - {each.member for each in since if _went_on(each) == WRITES}
+
+
+def _stalls(
+    calls: Sequence[Call], members: set[int], what: str, hang: Fault, until_us: int
+) -> Iterator[Stall]:
+    for member in members:
         times = sorted(
             each.returned_us
             for each in calls

@@ -50,6 +50,17 @@ def test_a_stall_after_the_disk_has_returned_is_found() -> None:
     assert classes(run(silent={(WRITES, 1, each) for each in (20, 21, 22)})) == ["faults/stalled"]
 
 
+def test_a_member_that_has_not_recovered_from_its_own_hang_is_not_judged_in_the_next() -> None:
+    history = run(silent={(WRITES, 0, second) for second in range(20, 26)})
+    history.calls += [each._replace(member=2) for each in history.calls if each.member == 1]
+    history.faults += [
+        Fault(22 * S, "hang", (1,), True, ""),
+        Fault(25 * S, "hang", (1,), False, ""),
+    ]
+    assert {each.member for each in stalls_of(history, "hang")} == {2}
+    assert classes(history) == []
+
+
 def test_a_lease_that_ends_is_found_but_not_a_renewal_before_the_grant() -> None:
     assert classes(run(gone={28, 29})) == ["faults/lease-ended"]
     assert classes(run(gone={0})) == []
