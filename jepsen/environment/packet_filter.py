@@ -44,7 +44,7 @@ class Impairment:
     delay_ms_max: int = 0
     """Each packet that passes is late by a random time up to this."""
     outage_ms: int = 0
-    """For so long from the beginning no packet passes."""
+    """For so long from the first packet on, none passes."""
 
 
 class PacketFilter:
@@ -61,7 +61,7 @@ class PacketFilter:
         self._chance = chance
         self._held: list[tuple[float, int]] = []
         """When each delayed packet is due, and its id."""
-        self._outage_until_s = time.monotonic() + impairment.outage_ms / 1000
+        self._outage_until_s: float | None = None
         self._over = threading.Event()
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
         self._send(_CONFIGURE, _BIND + _WITHOUT_CONTENTS, _ACKNOWLEDGE)
@@ -98,6 +98,8 @@ class PacketFilter:
 
     def _arrive(self, packet: int) -> None:
         now_s, impairment = time.monotonic(), self._impairment
+        if self._outage_until_s is None:
+            self._outage_until_s = now_s + impairment.outage_ms / 1000
         if now_s < self._outage_until_s or self._chance.randrange(100) < impairment.loss_percent:
             self.dropped += 1
             self._decide(packet, _DROP)
