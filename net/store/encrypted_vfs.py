@@ -55,7 +55,7 @@ class EncryptedVfs(apsw.VFS):
         if name and path and flags[0] & apsw.SQLITE_OPEN_MAIN_DB:
             return _Database(self, name, path, flags)
         if path and flags[0] & apsw.SQLITE_OPEN_WAL:
-            key = self._database(path.removesuffix("-wal")).content().key
+            key = self._database(path.removesuffix("-wal")).file_key()
             return _Wal(self.below, _stored_name(path), flags, Cipher(key, self.keyring.random))
         flags[1] = flags[0]
         return _InMemory()
@@ -68,7 +68,9 @@ class EncryptedVfs(apsw.VFS):
             super().xDelete(_stored_name(filename), syncdir)
 
     def _database(self, path: str) -> "_Database":
-        return next(each for each in self.databases[::-1] if each.path == path)
+        """Return the newest that has read its header, if any: other threads open and close some."""
+        found = [each for each in self.databases[::-1] if each.path == path]
+        return next((each for each in found if each.key_id is not None), found[0])
 
 
 class _Shim(apsw.VFSFile):
@@ -123,6 +125,7 @@ class _Database(_Shim):
         self._vfs = vfs
         self._is_read_only = bool(flags[1] & apsw.SQLITE_OPEN_READONLY)
         self._content: EncryptedFile | None = None
+        self._key = b""
         vfs.databases.append(self)
 
     def content(self) -> EncryptedFile:
@@ -134,8 +137,13 @@ class _Database(_Shim):
                 self._content = begin(stored, self._vfs.keyring)
             except BlockDamaged as error:
                 raise _damage("its header fails authentication") from error
+            self._key = self._content.key
             self.key_id = needed_key(stored)
         return self._content
+
+    def file_key(self) -> bytes:
+        """Return the key of the file. Once it is known, also in another thread, or when closed."""
+        return self._key or self.content().key
 
     def xRead(self, amount: int, offset: int) -> bytes:
         if self._content is None and not self.xFileSize():

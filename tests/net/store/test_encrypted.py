@@ -14,7 +14,7 @@ from net.store import pages
 from net.store.check import check
 from net.store.conversion import convert_store
 from net.store.encrypted_disk import EncryptedDisk
-from net.store.encrypted_file import HEADER_BYTES, RECORD_BYTES, BlockDamaged
+from net.store.encrypted_file import HEADER_BYTES, RECORD_BYTES, BlockDamaged, EncryptedFile
 from net.store.errors import StoreError
 from net.store.seal import Sealing
 from net.store.store import Store
@@ -94,6 +94,21 @@ def test_a_page_at_another_place_is_damage(disk: EncryptedDisk, tmp_path: Path) 
     assert check(str(tmp_path), disk=disk)[0].what == "page 2 fails its checksum"
     with pytest.raises(StoreError, match=r"is damaged .*page 2 fails authentication"):
         rows(disk, tmp_path)
+
+
+def test_the_key_of_a_store_is_known_while_another_connection_opens(
+    disk: EncryptedDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read_header, told = EncryptedFile.open, []
+
+    def ask_first(*given):
+        told.append(disk.vfs.key_id_of(store.path))
+        return read_header(*given)
+
+    with closing(filled(disk, tmp_path)) as store, monkeypatch.context() as patch:
+        patch.setattr(EncryptedFile, "open", ask_first)
+        with store.querying():
+            assert told == [disk.keyring.current_id]
 
 
 def test_another_sqlite_leaves_the_wal_of_a_crashed_store(
