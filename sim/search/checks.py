@@ -1,6 +1,6 @@
 """What must hold in every schedule. The checks read ghosts and logs, never a rule's result."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from enum import Enum
 
 from sim.search.logs import NO_LOG, Log
@@ -38,7 +38,14 @@ def is_other_history(world: World, node: Node, log: Log) -> bool:
     if own.lineage != log.lineage or log.has_rival_in(own):
         return True
     first = next((each for each in own.prefixes if not log.agrees_with(each)), None)
-    return first is not None and any(each.begins_with(first) for each in world.histories)
+    if first is None:
+        return False
+    skipped = log.prefixes[first.last_index]
+    is_elected_without = first.last_term > skipped.last_term  # Raft allows it for no committed one.
+    return any(
+        each.begins_with(first) or (is_elected_without and each.begins_with(skipped))
+        for each in world.histories
+    )
 
 
 def knows_better(witness: Node, node: Node) -> bool:
@@ -53,6 +60,9 @@ def knows_better(witness: Node, node: Node) -> bool:
         is_replaced = row is not None and row.incarnation not in (0, disk.incarnation)
         has_met_other = met is not None and met.incarnation != disk.incarnation
         return is_replaced or (has_met_other and theirs.log.last_index > witness.founding_index)
+    is_alone = disk.began_alone and disk.log.table.keys() == {node.id}
+    if is_alone and not witness.leader and (row is None or row.incarnation != disk.incarnation):
+        return False  # It looks like a new cluster of one, at the address of one without a quorum.
     if met is not None and met.incarnation == disk.incarnation and met.life not in disk.lives:
         return True
     if witness.contacts[node.id].match > disk.log.last_index:
@@ -61,19 +71,23 @@ def knows_better(witness: Node, node: Node) -> bool:
     return disk.log.voters == {node.id} and is_ahead
 
 
-def counted(world: World, members: Iterable[Node]) -> World:
+def counted(world: World, members: Sequence[Node]) -> World:
     """Return the state with the excuses that arise when these members vote or acknowledge."""
-    found = {excuse for each in members if each.disk.flaw and (excuse := _excuse(each))}
+    found = {excuse for each in members if each.disk.flaw and (excuse := _excuse(each, members))}
     return world if found <= world.excuses else world._replace(excuses=world.excuses | found)
 
 
-def _excuse(node: Node) -> Excuse | None:
+def _excuse(node: Node, quorum: Sequence[Node]) -> Excuse | None:
     disk = node.disk
     is_following = node.leader and disk.applied.last_term == disk.term and len(disk.log.voters) > 1
     if any(each.has_warned for each in node.contacts) and not is_following:
         return None
     if disk.flaw is Flaw.COPY and disk.log.voters != {node.id}:
         return Excuse.UNSEEN_COPY
+    if disk.flaw is Flaw.FOUNDS_AGAIN and any(
+        each.disk.log.entry.author[0] and not each.disk.flaw for each in quorum
+    ):
+        return Excuse.UNSEEN_FOUNDER
     if not all(node.contacts[each].was_asked for each in disk.log.table if each != node.id):
         return None
     is_copy = disk.flaw is Flaw.COPY

@@ -9,7 +9,6 @@ import inspect
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from textwrap import dedent
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple, cast
 
@@ -19,11 +18,13 @@ from sim.search import shell
 
 
 class Clause(NamedTuple):
-    """One clause, and the code of its function without it."""
+    """One clause of a function."""
 
     function: FunctionType
     text: str
-    without: CodeType
+    node: int
+    """Its `if`, `and` or `or`, in the order of `ast.walk`."""
+    operand: int
 
     @property
     def name(self) -> str:
@@ -34,11 +35,21 @@ class Clause(NamedTuple):
     def removed(self) -> Generator[None]:
         """Run the rules without this clause within the `with` block."""
         function, whole = cast(Any, self.function), self.function.__code__
-        function.__code__ = self.without
+        function.__code__ = self._code_without()
         try:
             yield
         finally:
             function.__code__ = whole
+
+    def _code_without(self) -> CodeType:
+        tree = _tree_of(self.function)
+        node = list(ast.walk(tree))[self.node]
+        if isinstance(node, ast.BoolOp):
+            node.values[self.operand] = ast.Constant(isinstance(node.op, ast.And))
+        else:
+            cast(ast.If, node).test = ast.Constant(False)
+        module = compile(ast.fix_missing_locations(tree), f"<without {self.name}>", "exec")
+        return next(each for each in module.co_consts if isinstance(each, CodeType))
 
 
 class Decisions:
@@ -85,28 +96,14 @@ def clauses() -> list[Clause]:
 
 
 def _clauses_of(function: FunctionType) -> Iterator[Clause]:
-    source = dedent(inspect.getsource(function))
-    for at, node in enumerate(ast.walk(ast.parse(source))):
-        count = len(node.values) if isinstance(node, ast.BoolOp) else isinstance(node, ast.If)
-        for operand in range(count):
-            tree = ast.parse(source)
-            text = _remove(list(ast.walk(tree))[at], operand)
-            module = compile(ast.fix_missing_locations(tree), function.__code__.co_filename, "exec")
-            code = next(
-                each
-                for each in module.co_consts
-                if isinstance(each, CodeType) and each.co_name == function.__name__
-            )
-            yield Clause(function, text, code)
+    for at, node in enumerate(ast.walk(_tree_of(function))):
+        if isinstance(node, ast.If):
+            yield Clause(function, f"if {ast.unparse(node.test)}", at, 0)
+        elif isinstance(node, ast.BoolOp):
+            word = "and" if isinstance(node.op, ast.And) else "or"
+            for operand, each in enumerate(node.values):
+                yield Clause(function, f"{word} {ast.unparse(each)}", at, operand)
 
 
-def _remove(node: ast.AST, operand: int) -> str:
-    """Take a clause out of a tree; return its text."""
-    if isinstance(node, ast.If):
-        text, node.test = f"if {ast.unparse(node.test)}", ast.Constant(False)
-        return text
-    assert isinstance(node, ast.BoolOp)
-    is_and = isinstance(node.op, ast.And)
-    text = f"{'and' if is_and else 'or'} {ast.unparse(node.values[operand])}"
-    node.values[operand] = ast.Constant(is_and)
-    return text
+def _tree_of(function: FunctionType) -> ast.Module:
+    return ast.parse(inspect.getsource(function))

@@ -43,7 +43,8 @@ def run_clauses(names: Sequence[str], *, is_quick: bool, say: Say) -> bool:
 
     Returns False if a scenario fails with the whole rules.
     """
-    left, deciding, total = clauses(), set[Clause](), len(clauses())
+    left, deciding = clauses(), set[Clause]()
+    total = len(left)
     for name in names:
         decisions = Decisions()
         with _no_collections(), decisions.recording():

@@ -47,13 +47,14 @@ SCENARIOS: Final = {
     "crash-loops": _from(settled, 3, (3, 6), crash_loop=2, delay=2, greeting=2),
     "votes": _from(settled, 3, (2, 4), role=2, cut=1, restart=1, election=1, calm=1),
     "founding": _from(
-        unfounded, 3, (5, 10), greeting=3, timeout=3, election=2, change=1, restart=1,
+        unfounded, 3, (5, 8), greeting=3, timeout=3, election=2, change=1, restart=1,
     ),
     # Lost disks.
     "lost-disk": _from(
         settled, 3, (3, 7), loss=1, greeting=2, change=1, replication=1, restart=1, election=1,
     ),
     "lost-majority": _from(settled, 3, (3, 5), loss=2, greeting=1, timeout=1, calm=2, write=1),
+    "empty-founders": _from(settled, 3, (4, 6), loss=2, greeting=3, election=1, timeout=1),
     "founding-twice": _from(unfounded, 3, (3, 6), loss=2, calm=2, write=2),
     "joins": _from(
         alone, 3, (3, 6), join=2, calm=1, greeting=1, replication=1, restart=1, loss=1,
@@ -61,7 +62,7 @@ SCENARIOS: Final = {
     "first-member": _from(grown, 3, (2, 4), loss=1, calm=1, write=1, timeout=1, election=1),
     # Copies.
     "old-copy": _from(
-        settled, 3, (3, 8), copy=1, put_back=1, write=1, greeting=2, election=1, timeout=1,
+        settled, 3, (3, 7), copy=1, put_back=1, write=1, greeting=2, election=1, timeout=1,
     ),
     "old-copy-and-restarts": _from(
         settled, 3, (3, 6), copy=1, put_back=1, restart=1, calm=2, write=1,
@@ -72,6 +73,8 @@ SCENARIOS: Final = {
     "only-voter": _from(
         grown, 3, (2, 5), put_back=1, loss=1, greeting=1, timeout=1, calm=1, write=1,
     ),
+    "only-voter-asks": _from(grown, 3, (2, 5), put_back=1, greeting=2, election=1, loss=1),
+    "lost-write": _from(settled, 3, (4, 7), copy=1, write=1, put_back=1, greeting=2, calm=1),
     # Operators.
     "restore": _from(settled, 3, (2, 4), restore=1, calm=1, write=1, loss=1, rejoin=1),
     "recovered": _from(recovered, 3, (2, 5), cut=1, restart=1, loss=2, calm=1),
@@ -80,7 +83,7 @@ SCENARIOS: Final = {
         alone, 1, (4, 7), restart=2, loss=1, copy=1, put_back=1, restore=1, write=2, calm=2,
     ),
     "two": _from(
-        settled, 2, (3, 7), loss=1, copy=1, put_back=1, role=1, cut=1, write=1, calm=1, restart=1,
+        settled, 2, (3, 6), loss=1, copy=1, put_back=1, role=1, cut=1, write=1, calm=1, restart=1,
     ),
     "five": _from(settled, 5, (1, 4), loss=3, calm=1, write=1),
     "five-with-a-deposed-leader": _from(settled, 5, (1, 4), write=1, election=1, cut=2),

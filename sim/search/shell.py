@@ -355,9 +355,12 @@ def noted(node: Node, theirs: End) -> Node:
     if not (node.asks or node.disk.flaw):
         return node
     contact = node.contacts[theirs.id]
-    has_log = theirs.claim is not None and theirs.claim.standing >= Standing.UNNAMED
-    has_warned = theirs.knows_better or (contact.has_warned and not has_log)
-    return node.with_contact(theirs.id, contact._replace(was_asked=True, has_warned=has_warned))
+    standing = Standing.EMPTY if theirs.claim is None else theirs.claim.standing
+    contact = contact._replace(
+        was_asked=contact.was_asked or standing != Standing.EMPTY,
+        has_warned=theirs.knows_better or (contact.has_warned and standing < Standing.UNNAMED),
+    )
+    return node.with_contact(theirs.id, contact)
 
 
 def opened(node: Node, peer: int, claim: Claim) -> Node:

@@ -32,6 +32,7 @@ class Excuse(IntEnum):
     """The cases in which no rule can prevent a second history; docs/SIMULATOR.md states them."""
 
     UNSEEN_COPY = auto()
+    UNSEEN_FOUNDER = auto()
     UNREACHED_BY_SOLE_VOTER = auto()
     UNREACHED_BY_FOUNDER = auto()
     OPERATOR = auto()
@@ -82,7 +83,7 @@ class Contact(NamedTuple):
     applicant: int = 0
     has_answered: bool = False
     was_asked: bool = False
-    """Whether it has greeted that member or waited for it in vain; kept while that matters."""
+    """Ghost: whether it has greeted that member with a log, or waited for it in vain."""
     has_warned: bool = False
     """Ghost: whether that member knew of this one's flaw when it last greeted with a log."""
 
