@@ -461,11 +461,7 @@ class Reactor:
         self._feed(connection, codec, data, now_ms)
 
     def _flush(self, connection: Connection) -> None:
-        try:
-            self._send(connection)
-        except Exception as error:  # As `Boundary.run`, without its call (hot path).
-            if not self._boundary.absorbs(connection, error):
-                raise
+        if self._boundary.run(connection, self._send, connection) is FAILED:
             self._lost(connection, _INTERNAL_ERROR)
 
     def _send(self, connection: Connection) -> None:
