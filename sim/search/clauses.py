@@ -42,7 +42,7 @@ class Clause(NamedTuple):
             function.__code__ = whole
 
     def _code_without(self) -> CodeType:
-        tree = _tree_of(self.function)
+        tree = _tree_of(cast(FunctionType, self.function))
         node = list(ast.walk(tree))[self.node]
         if isinstance(node, ast.BoolOp):
             node.values[self.operand] = ast.Constant(isinstance(node.op, ast.And))
