@@ -20,6 +20,7 @@ from random import Random
 import apsw
 
 from net.disk import DiskFull
+from net.store.connection import NATIVE_VFS
 from sim.environment.disk import SimDisk, SimFile
 
 _SECTOR_BYTES = 4096
@@ -192,7 +193,8 @@ class _SeededVfs(apsw.VFS):
 
     def __init__(self, chance: Random) -> None:
         self._chance = chance
-        super().__init__("trine-seeded", base="", makedefault=True)
+        # Not on the default VFS: that may be a simulated one, which is unregistered later.
+        super().__init__("trine-seeded", base=NATIVE_VFS, makedefault=True)
 
     def xRandomness(self, numbytes: int) -> bytes:
         return self._chance.randbytes(numbytes)

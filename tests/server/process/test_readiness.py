@@ -9,7 +9,7 @@ import trio
 import trio.testing
 
 from net.observe.telemetry import SILENT
-from net.raft.replicator import Role
+from net.raft.replicator import DiskState, Role
 from server.process.readiness import Readiness
 from server.process.systemd import ServiceManager
 
@@ -21,6 +21,7 @@ class Loop:
         self.turns = True
         self.answer = True
         self.engine = SimpleNamespace(role=Role(3, 0xA, True))
+        self.disk_delay = SimpleNamespace(state=DiskState.KEEPS_UP)
         self._waiting: list[Callable[[bool], None]] = []
 
     def ask_barrier(self, then: Callable[[bool], None], deadline_ms: int) -> None:
