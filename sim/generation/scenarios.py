@@ -167,15 +167,15 @@ def _all_stop(chance: Random, options: Options) -> Iterator[Item]:
 
 
 def _rot(chance: Random, options: Options) -> Iterator[Item]:
-    """A bit flips in the store of a running member, and then another one needs a snapshot."""
+    """Bits flip in the files of a running member, and then another one needs a snapshot."""
     away, time_ms = chance.randrange(options.members), _UP_MS + chance.randrange(500)
     yield _load(_UP_MS - 1_000, 5_000, every_ms=60)
     yield _fault(time_ms, "crash", member=away, down_ms=3_000, survival="all")
     for member in range(options.members):
         yield _fault(time_ms + 2_400, "snapshot", member=member)
     member = LEADER if chance.random() < 0.7 else away + 1
-    file = chance.choice(("store", "store", "journal"))
-    for _ in range(3):  # Many places are unused, or are written again.
+    # Many places are unused, or are written again.
+    for file in chance.choices(("store", "journal"), (3, 1), k=8):
         yield _fault(
             time_ms + chance.randint(2_600, 3_000), "live_rot", member=member, file=file,
             at_permille=chance.randrange(1_000), bit=chance.randrange(8),

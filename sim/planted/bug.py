@@ -105,9 +105,9 @@ def script(
     return make
 
 
-def drawn(scenario: str, seed: int, *, tier: int = 1) -> Callable[[], Plan]:
+def drawn(scenario: str, seed: int, *, tier: int = 1, **options: Json) -> Callable[[], Plan]:
     """Return a function that creates the plan that a seed draws for a scenario."""
-    return lambda: make_plan(seed, {"scenario": scenario}, tier=tier)
+    return lambda: make_plan(seed, {"scenario": scenario, **options}, tier=tier)
 
 
 def ask(time_ms: int, op: Op, *, client: int = 0, member: int = 0) -> Item:

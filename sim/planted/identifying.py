@@ -227,7 +227,7 @@ def old_journals_are_applied() -> Generator[None]:
     klass="durability/INV-SOUND-DATA-KEPT",
     budget=2,
     scenario="lossy_links",
-    directed=drawn("lossy_links", 1),
+    directed=drawn("lossy_links", 1, members=3, duration_ms=45_000, link_ms=1, faults=[]),
 )
 def late_greetings_wipe_members() -> Generator[None]:
     """A late greeting is held against newer acknowledgements, and its sender obeys the verdict."""

@@ -3,19 +3,18 @@
 # Planted bugs use internals of the product.
 # pyright: reportPrivateUsage=false
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 
 from core import node
 from core.apply import machine, packs, txn
 from core.apply.machine import Applied
 from core.apply.txn import run as run_txn
 from core.events import inputs
-from core.events.effects import Propose, Reply
+from core.events.effects import Effect, Propose, Reply
 from core.events.inputs import CommandReceived
 from core.model.answers import DeleteAnswer, PutAnswer, RangeAnswer
 from core.model.codec import ProposalId, encode
 from core.model.errors import Failure
-from core.model.members import Change
 from core.model.operations import (
     Command,
     Compare,
@@ -247,12 +246,13 @@ def answers_before_commit() -> Generator[None]:
 )
 def unknown_proposals_are_tried_again() -> Generator[None]:
     """A proposal of unknown outcome is proposed again."""
-    propose = node.Node.propose
+    step = node.Node.step
 
-    def noting(self: node.Node, command: Command, change: Change | None = None) -> int:
-        sequence = propose(self, command, change)
-        vars(self).setdefault("offered", {})[sequence] = command
-        return sequence
+    def noting(self: node.Node, given: inputs.Input) -> Sequence[Effect]:
+        effects = step(self, given)
+        offered = {each.sequence: each.command for each in effects if type(each) is Propose}
+        vars(self).setdefault("offered", {}).update(offered)
+        return effects
 
     def again(self: node.Node, given: inputs.Lost) -> None:
         for sequence in given.sequences:
@@ -260,7 +260,7 @@ def unknown_proposals_are_tried_again() -> Generator[None]:
             payload = encode(ProposalId(self.config.origin, sequence), command)
             self._effects.append(Propose(sequence, payload, command))
 
-    with swapped(node.Node, "propose", noting), swapped(node.Node, "on_lost", again):
+    with swapped(node.Node, "step", noting), swapped(node.Node, "on_lost", again):
         yield
 
 
