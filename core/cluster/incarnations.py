@@ -173,7 +173,7 @@ def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> 
         return Verdict.TOO_OLD if named or own.standing == Standing.SETTLED else Verdict.COUNTS
     if own.is_blank and _founds_again(outlook, claim, met):
         return Verdict.YIELDS
-    if _is_other_history(outlook, member, claim):
+    if is_other_history(outlook, member, claim):
         return Verdict.OTHER_HISTORY
     if Standing.EMPTY not in (own.standing, claim.standing) and claim.lineage != own.lineage:
         return Verdict.OTHER_LINEAGE
@@ -273,7 +273,7 @@ def _founds_again(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
     return not claim.successor and claim.has_leader and not is_known
 
 
-def _is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> bool:
+def is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> bool:
     """Whether both directories have committed entries that cannot be in one log."""
     own = outlook.own
     # A member that had committed nothing of its own history may have taken the other since.

@@ -192,7 +192,7 @@ class Greeter:
             knows_life=0 if met is None else met.life,
             has_writes=standing >= Standing.UNNAMED
             and (was_written or last_index > state.applied_index),
-            is_sole_voter=self._is_sole_voter(),
+            is_sole_voter=self.is_sole_voter(),
             began_alone=self.is_alone,
             abstains=self.conduct is Conduct.ABSTAINS,
             is_given_up=self.consent is not None and self.consent.is_given,
@@ -215,7 +215,7 @@ class Greeter:
     def propose(self, challenge: Challenge, hello: Hello) -> Verdict:
         """Return the verdict on a greeting, before the other end has given its own."""
         claim = hello.claim
-        verdict = self._verdict(challenge, hello, self._outlook(challenge, hello))
+        verdict = self._verdict(challenge, hello, self.outlook_on(challenge, hello))
         if verdict is Verdict.COUNTS and claim is not None:
             # With a full disk only a long series of starts could make this one unknown.
             self.acquaintances.show(hello.sender, self._shown(claim))
@@ -228,7 +228,7 @@ class Greeter:
 
         `theirs` is None if the other end's release gives none. `sent`: what `propose` returned.
         """
-        peer, claim, outlook = hello.sender, hello.claim, self._outlook(challenge, hello)
+        peer, claim, outlook = hello.sender, hello.claim, self.outlook_on(challenge, hello)
         if sent is None or sent is Verdict.COUNTS:
             mine = self._verdict(challenge, hello, outlook)
         else:
@@ -394,12 +394,13 @@ class Greeter:
             term=engine.role.term,
             leader=engine.role.leader,
             landmarks=((state.applied_index, state.applied_term),),
-            is_sole_voter=self._is_sole_voter(),
+            is_sole_voter=self.is_sole_voter(),
         )
 
     # The facts.
 
-    def _outlook(self, challenge: Challenge, hello: Hello) -> Outlook:
+    def outlook_on(self, challenge: Challenge, hello: Hello) -> Outlook:
+        """Return the facts by which to judge a greeting that answers `challenge`."""
         peer, claim = hello.sender, hello.claim
         state, engine, own = self.driver.node.state, self.driver.engine, self.claim()
         committed, is_foreign = 0, False
@@ -511,6 +512,7 @@ class Greeter:
         """Whether its log ends before its admission: the votes there are its predecessor's."""
         return self.driver.journal.last_index < self.acquaintances.record.admitted_at
 
-    def _is_sole_voter(self) -> bool:
+    def is_sole_voter(self) -> bool:
+        """Whether its log makes it the only voter, so that it could lead without others."""
         voters = [each for each, votes in self.driver.engine.members.items() if votes]
         return voters == [self.member_id] and not self._lacks_own_entry()

@@ -161,7 +161,7 @@ def replaced_members_keep_their_progress() -> Generator[None]:
 )
 def clusters_founded_twice_are_one() -> Generator[None]:
     """The logs of two foundings of a cluster count as one if their terms are equal."""
-    with swapped(incarnations, "_is_other_history", _never):
+    with swapped(incarnations, "is_other_history", _never):
         yield
 
 
@@ -231,7 +231,7 @@ def old_journals_are_applied() -> Generator[None]:
 )
 def late_greetings_wipe_members() -> Generator[None]:
     """A late greeting is held against newer acknowledgements, and its sender obeys the verdict."""
-    outlook, step_after = Greeter._outlook, conduct.step_after
+    outlook, step_after = Greeter.outlook_on, conduct.step_after
 
     def of_now(self: Greeter, _challenge: Challenge, hello: Hello) -> Outlook:
         return outlook(self, self.challenge(hello.sender), hello)
@@ -240,7 +240,7 @@ def late_greetings_wipe_members() -> Generator[None]:
         is_told = theirs is Verdict.OUTDATED
         return Step.JOINS if is_told else step_after(own, claim, mine, theirs, doubt)
 
-    with swapped(Greeter, "_outlook", of_now), swapped(greeter, "step_after", obeying):
+    with swapped(Greeter, "outlook_on", of_now), swapped(greeter, "step_after", obeying):
         yield
 
 
@@ -303,5 +303,5 @@ def failed_starts_displace_known_ones() -> Generator[None]:
 )
 def only_voters_lead_at_once() -> Generator[None]:
     """A member whose log makes it the only voter leads without asking the members it knows."""
-    with swapped(greeter, "must_ask", _never), swapped(Greeter, "_is_sole_voter", _never):
+    with swapped(greeter, "must_ask", _never), swapped(Greeter, "is_sole_voter", _never):
         yield

@@ -31,7 +31,7 @@ def test_every_planted_bug_is_caught_by_its_named_check() -> None:
 
 def test_every_check_has_a_bug_that_only_it_must_catch() -> None:
     assert not list(unexercised(list(BUGS.values())))
-    assert {bug.check for bug in BUGS.values()} <= {*CHECKS, "fuzzer"}
+    assert {bug.check for bug in BUGS.values()} <= {*CHECKS, "fuzzer", "invariant"}
 
 
 def test_a_class_of_verdict_that_no_bug_earns_is_a_fault() -> None:
