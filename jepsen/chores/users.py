@@ -19,7 +19,7 @@ AUTH: Final = "/etcdserverpb.Auth/"
 ROOT: Final = "root"
 PASSWORD: Final = "of-this-run"
 KEY: Final = b"of-users"
-READ: Final = 0
+READ: Final = "READ"
 """The type of a permission."""
 DENIED: Final = "permission denied"
 FINISH_S: Final = 30.0

@@ -66,6 +66,7 @@ class BlockedThreads:
                 text = (self._tasks / str(thread.native_id) / "status").read_text(errors="replace")
             except OSError:
                 continue  # It has ended, no descriptor is free, or there is no /proc.
-            status = dict(line.partition(":\t")[::2] for line in text.splitlines())
+            rows = (line.partition(":\t") for line in text.splitlines())
+            status = {name: value for name, _, value in rows}
             if status.get("State", "").startswith("D"):
                 yield thread.name, status.get("voluntary_ctxt_switches", "")

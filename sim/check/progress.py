@@ -19,7 +19,11 @@ PROMPT_US: Final = 1_000_000
 STALL_US: Final = 3_000_000
 """So long a member may make none: an election with a split vote fits into it."""
 _CALLS_MIN: Final = 4
-_KINDS: Final = {Put: "put", Range: "linearizable read", KeepAlive: "lease renewal"}
+_KINDS: Final[dict[type, str]] = {
+    Put: "put",
+    Range: "linearizable read",
+    KeepAlive: "lease renewal",
+}
 
 
 def judge_progress(history: History, found: Found) -> None:

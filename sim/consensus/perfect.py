@@ -109,7 +109,7 @@ class PerfectEngine(FixedMembership, LedgerCandidate):
         match given:
             case raft.Tick() | raft.Transfer() | raft.ChangeMember() | raft.DiskRoom():
                 pass
-            case raft.DiskState():
+            case raft.DiskState() | raft.Withhold():
                 pass  # The ledger chooses the leader.
             case raft.Propose(token, payload):
                 self._propose(token, payload)

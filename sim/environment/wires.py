@@ -70,7 +70,7 @@ class Flow(Way):
         self.route = route
         self.is_broken = False
         """Whether bytes were lost for good: TCP delivers nothing behind them."""
-        self.stall = 0, 0
+        self.stall: tuple[int, int] = 0, 0
         """Which segment is late, counted from the SYN, and by how many µs."""
         self._queue: deque[Call] = deque()
         self._last_us = 0

@@ -55,12 +55,12 @@ def knows_better(witness: Node, node: Node) -> bool:
         return False
     met, row = theirs.known[node.id].met, theirs.applied.table.get(node.id)
     if disk.flaw is Flaw.FOUNDS_AGAIN:
-        if disk.log.table.keys() == {node.id}:
+        if list(disk.log.table) == [node.id]:
             return theirs.log.last_index > witness.founding_index
         is_replaced = row is not None and row.incarnation not in (0, disk.incarnation)
         has_met_other = met is not None and met.incarnation != disk.incarnation
         return is_replaced or (has_met_other and theirs.log.last_index > witness.founding_index)
-    is_alone = disk.began_alone and disk.log.table.keys() == {node.id}
+    is_alone = disk.began_alone and list(disk.log.table) == [node.id]
     if is_alone and not witness.leader and (row is None or row.incarnation != disk.incarnation):
         return False  # It looks like a new cluster of one, at the address of one without a quorum.
     if met is not None and met.incarnation == disk.incarnation and met.life not in disk.lives:
@@ -68,7 +68,7 @@ def knows_better(witness: Node, node: Node) -> bool:
     if witness.contacts[node.id].match > disk.log.last_index:
         return True
     is_ahead = theirs.applied_index > disk.log.last_index and theirs.log.lineage == disk.log.lineage
-    return disk.log.voters == {node.id} and is_ahead
+    return list(disk.log.voters) == [node.id] and is_ahead
 
 
 def counted(world: World, members: Sequence[Node]) -> World:
@@ -82,7 +82,7 @@ def _excuse(node: Node, quorum: Sequence[Node]) -> Excuse | None:
     is_following = node.leader and disk.applied.last_term == disk.term and len(disk.log.voters) > 1
     if any(each.has_warned for each in node.contacts) and not is_following:
         return None
-    if disk.flaw is Flaw.COPY and disk.log.voters != {node.id}:
+    if disk.flaw is Flaw.COPY and list(disk.log.voters) != [node.id]:
         return Excuse.UNSEEN_COPY
     if disk.flaw is Flaw.FOUNDS_AGAIN and any(
         each.disk.log.entry.author[0] and not each.disk.flaw for each in quorum
@@ -134,7 +134,7 @@ def check_leaving(world: World, node: Node, told_by: Node) -> None:
         return
     if _is_sound_in(world, node, told_by.disk.log):
         raise BrokenError(Guarantee.SOUND_STAYS, f"{name} gives up a sound directory")
-    if disk.began_alone and disk.log.table.keys() == {node.id}:
+    if disk.began_alone and list(disk.log.table) == [node.id]:
         return
     held = {write for each in world.histories for write in each.writes} & disk.log.writes
     held -= disk.log.prefixes[disk.log.lineage].writes  # A backup has those.

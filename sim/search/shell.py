@@ -139,8 +139,8 @@ class Shell:
             leader=node.leader,
             landmarks=applied.landmarks(disk.base),
             has_writes=standing > Standing.FOUNDING and (bool(log.writes) or applied is not log),
-            is_sole_voter=log.voters == {node.id} and log.last_index >= disk.admitted_at,
-            began_alone=disk.began_alone and log.table.keys() == {node.id},
+            is_sole_voter=list(log.voters) == [node.id] and log.last_index >= disk.admitted_at,
+            began_alone=disk.began_alone and list(log.table) == [node.id],
             is_given_up=disk.is_given_up,
         )
 
