@@ -27,7 +27,7 @@ from jepsen.environment.network import CLIENT_PORT, PEER_PORT, Network, has_prog
 from jepsen.environment.ports import free_ports
 from jepsen.environment.process import Process
 from jepsen.environment.registry import Registry
-from jepsen.environment.roles_page import Listed, read_roles
+from jepsen.environment.roles_page import ANSWER_S as ANSWER_S, VOTER as VOTER, Listed, read_roles
 from jepsen.environment.servers import Place, Server, Trine, environment
 
 LOOK_S: Final = 0.05
