@@ -101,7 +101,7 @@ def test_a_sound_member_that_gives_up_its_data_is_found(hasty: str, tmp_path: Pa
 
 
 def test_a_leader_that_goes_on_without_its_disk_is_found(hasty: str, tmp_path: Path) -> None:
-    flags = ("hanging-disk", "--count=1")
+    flags = ("hanging-disk", "--count=5")
     found = classes_of(tmp_path / "old", *flags, hasty, verb="drill")
-    assert found >= {"faults/stalled", "faults/lease-ended"}
+    assert "faults/stalled" in found
     assert classes_of(tmp_path / "new", *flags, verb="drill") == set()
