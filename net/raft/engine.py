@@ -497,6 +497,7 @@ class RaftEngine:
             return  # The log has all of it; the leader's next message moves the commit index.
         replica.installing = index
         log.restart(index, term)
+        self._dropped_to = index  # The journal starts anew there.
         replica.room.held_bytes = 0
         replica.out.install = (index, term)
         replica.applied = replica.commit = index

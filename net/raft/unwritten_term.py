@@ -8,6 +8,7 @@ and with them it goes on applying entries from memory, answering reads and forwa
 """
 
 from net.raft.messages import (
+    NO_ROOM,
     AppendEntriesResponse,
     ForwardedProposal,
     HeartbeatResponse,
@@ -27,7 +28,7 @@ def without_promise(data: bytes, *, settled: int) -> bytes | None:
     """
     message = decode(data)
     if isinstance(message, AppendEntriesResponse):
-        return (
-            data if message.differs else encode(message._replace(upto=min(message.upto, settled)))
-        )
+        if message.differs:
+            return data
+        return encode(message._replace(upto=min(message.upto, settled), upto_term=NO_ROOM))
     return data if isinstance(message, _PROMISE_NOTHING) else None

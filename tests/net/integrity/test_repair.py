@@ -1,5 +1,6 @@
 """A member whose store is damaged goes on, and writes a new one from its memory."""
 
+import gc
 import os
 from contextlib import suppress
 from pathlib import Path
@@ -19,6 +20,7 @@ from server.configuration.backups import Location, Retention
 from server.process.recover import Directory, state_faults
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.vfs import SimVfs
+from tests.support.disk_errors import second_words_of_a_dead_disk as second_words_of_a_dead_disk
 from tests.support.encryption import OLD, keyring
 from tests.support.rotting import MARK, Alone, content, directory, flip
 
@@ -217,4 +219,6 @@ def test_a_power_loss_at_any_step_of_a_repair_loses_nothing(is_encrypted: bool) 
         vfs.unregister()
         if is_over:
             break
+    del member
+    gc.collect()  # Closes what the power loss left open, which would else fail in a later test.
     assert (is_over, generations) == (True, {1, 2})
