@@ -10,11 +10,11 @@ from random import Random
 
 from attrs import evolve, frozen
 
-from core.model.codec import CodecError, decode_pack
 from core.model.ids import Index
 from core.model.members import Member
 from net.etcd.maintenance import Maintenance
 from net.event_loop.driver import Driver
+from net.event_loop.forwarding import may_be_forwarded
 from net.journal import Journal
 from net.observe.telemetry import SILENT, Logger
 from net.peers.dial import Adopt, ThreadDialler
@@ -102,7 +102,7 @@ def raft_engine(config: Config, bits: Callable[[int], int]) -> Engine:
                 member,
                 timing,
                 kept_entries=config.catchup_entries,
-                is_pack=_is_pack,
+                is_pack=may_be_forwarded,
                 alone_ms=alone_ms,
                 backlog_bytes=max(config.quota_bytes, BACKLOG_BYTES_MIN),
             ),
@@ -163,15 +163,6 @@ def require_own_directory(config: Config, opened: Opened) -> None:
                 f"peer URL are those of the member {other.name}: give each member its own "
                 "directory; they may have been exchanged"
             )
-
-
-def _is_pack(payload: bytes) -> bool:
-    """Whether a payload that another member proposes is a valid pack."""
-    try:
-        decode_pack(payload)
-    except CodecError:
-        return False
-    return True
 
 
 def _own_urls(config: Config) -> tuple[str, ...]:

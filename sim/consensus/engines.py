@@ -17,6 +17,7 @@ from typing import Final
 from core.model.members import Member, MemberRole
 from core.model.operations import MemberAdd, MemberPromote, MemberRemove, MembersChange
 from core.model.settings import NodeConfig
+from net.event_loop.forwarding import may_be_forwarded
 from net.peers.limits import CALL_MS
 from net.raft import messages
 from net.raft.backlog import StoredLog
@@ -72,6 +73,7 @@ def engine_of(
                 kept_entries=KEPT_ENTRIES,
                 kept_bytes=KEPT_BYTES,
                 message_bytes=options.pack_bytes,
+                is_pack=may_be_forwarded,
                 # The first start of a single founder is spared the wait for an older cluster.
                 alone_ms=CALL_MS if is_new and (options.members > 1 or truth.entries) else 0,
             )

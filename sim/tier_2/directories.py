@@ -202,7 +202,9 @@ class Directories2:
                     is_encrypted = disk.image(path).startswith(MAGIC)
                     with suppress(apsw.NotADBError) if is_encrypted else nullcontext():
                         found.number("SELECT count(*) FROM sqlite_schema")
-                    found.close()
+                    # An injected disk error may meet this program too; the member must cope.
+                    with suppress(apsw.IOError, apsw.FullError):
+                        found.close()
         finally:
             vfs.unregister()
 

@@ -88,6 +88,7 @@ def verify(keeper: Keeper, acknowledged: dict[bytes, int]) -> int:
                 unknown.add(key)
             elif [(each.value, each.mod_revision) for each in then.kvs] != [(key, revision)]:
                 detail = f"m{number + 1} lacks {key!r}, which was put at revision {revision}"
+                detail += f"; it answers {then}"
                 raise FindingError(Verdict.LOST_WRITE, "it is not at its revision", detail)
     return len(unknown)
 
