@@ -13,7 +13,7 @@ from attrs import frozen
 
 from tests.entrances import watchdog
 from tests.entrances.cluster import THIS_BUILD
-from tests.entrances.findings import FindingError
+from tests.entrances.findings import FindingError, Verdict
 from tests.entrances.plans import STEPS, Plan
 from tests.entrances.report import Finding, Tally
 from tests.entrances.trial import Trial
@@ -120,3 +120,7 @@ def _keep(directory: Path, trial: Trial, error: FindingError, finding: Finding) 
         (directory / "request.bin").write_bytes(request.data)
     for log in trial.cluster.home.glob("*.log"):
         shutil.copy(log, directory)
+    if error.verdict is Verdict.LOST_WRITE:
+        # A replay has other revisions, so only these files can show what a member lacks.
+        for store in trial.cluster.home.glob("m?/state-*"):
+            shutil.copy(store, directory / f"{store.parent.name}-{store.name}")
