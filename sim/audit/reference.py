@@ -96,10 +96,14 @@ class Reference:
         yield from _differences(_stored(facts), known.tables)
         made = {row[0]: row for row in self._rows[: known.meta.change_count]}
         needed = _visible(made.values(), known.meta.compact_revision)
+        visible = set(needed)
         for row in rows:
             # A key's first version follows a tombstone only on members that still had that.
             own = (*row[:6], 0, *row[7:]) if row[5] == 1 else row
-            if own != made.get(row[0]):
+            wanted = made.get(row[0])
+            if wanted is not None and not row[6] and wanted[6] not in visible:
+                own = (*row[:6], wanted[6], *row[7:])  # A repair cannot name a compacted version.
+            if own != wanted:
                 yield f"the change {row!r:.200}, not {made.get(row[0])!r:.200}"
             elif is_idle and row[0] not in needed:
                 yield f"the compacted change {row!r:.200}, which nothing will delete"
