@@ -517,7 +517,8 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
 """For each module of today: the public names that were renamed in it, and what they are now.
 
 A name that moved to another module has that module's path before it. `Class.name` was an attribute
-or a method of that class, `Class(name)` a keyword of its constructor.
+or a method of that class, `Class(name)` a keyword of its constructor. If `Class.name` maps to a
+path, the function or property there is its adapter, and is imported at its first use.
 """
 
 
@@ -551,14 +552,10 @@ class _Moved(InspectLoader):
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         module = import_module(self._path)
         self._spec = module.__spec__
-        keywords: dict[str, dict[str, str]] = {}
-        for old, new in NAMES.get(self._path, {}).items():
-            if old.endswith(")"):
-                owner, _, keyword = old[:-1].partition("(")
-                keywords.setdefault(owner, {})[keyword] = new
         # Only programs that import old paths pay for this at each construction.
-        for owner, renamed in keywords.items():
-            _accept_keywords(getattr(module, owner), renamed)
+        for owner, renamed in _keywords(module, NAMES.get(self._path, {})).items():
+            if not issubclass(owner, tuple):
+                _accept_keywords(owner, "__init__", renamed)
         return module
 
     def exec_module(self, module: ModuleType) -> None:
@@ -595,19 +592,37 @@ class _Renamed(InspectLoader):
         self._loader.exec_module(module)
         for old, new in self._names.items():
             if old.endswith(")"):
-                continue  # `_Moved` handles keywords.
-            owner, _, attribute = old.rpartition(".")
-            if owner:
-                setattr(getattr(module, owner), attribute, _same_as(new))
                 continue
+            owner, _, attribute = old.rpartition(".")
             path, _, name = new.rpartition(".")
-            setattr(module, old, getattr(import_module(path) if path else module, name))
+            if owner:
+                alias = _Adapter(path, name) if path else _same_as(new)
+                setattr(getattr(module, owner), attribute, alias)
+            else:
+                setattr(module, old, getattr(import_module(path) if path else module, name))
+        for kind, renamed in _keywords(module, self._names).items():
+            if issubclass(kind, tuple):  # Hot paths make them by `core.model.tuples.new`.
+                _accept_keywords(kind, "__new__", renamed)
+                _accept_keywords(kind, "_replace", renamed)
 
     def get_source(self, fullname: str) -> str | None:
         return self._loader.get_source(fullname)
 
     def get_code(self, fullname: str) -> CodeType | None:
         return self._loader.get_code(fullname)
+
+
+class _Adapter:
+    """Stands in a class for a function or property of another module."""
+
+    def __init__(self, path: str, name: str) -> None:
+        self._path, self._name = path, name
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        return getattr(import_module(self._path), self._name).__get__(instance, owner)
+
+    def __set__(self, instance: object, value: object) -> None:
+        getattr(import_module(self._path), self._name).__set__(instance, value)
 
 
 def _same_as(name: str) -> property:
@@ -619,17 +634,27 @@ def _same_as(name: str) -> property:
     return property(attrgetter(name), change)
 
 
-def _accept_keywords(owner: Any, renamed: Mapping[str, str]) -> None:
-    """Let the constructor of a class also take keywords by their old names."""
-    begin = owner.__init__
+def _keywords(module: ModuleType, names: Mapping[str, str]) -> dict[type, dict[str, str]]:
+    """Return the classes whose constructors have renamed keywords: old name -> new name."""
+    keywords: dict[type, dict[str, str]] = {}
+    for old, new in names.items():
+        if old.endswith(")"):
+            owner, _, keyword = old[:-1].partition("(")
+            keywords.setdefault(getattr(module, owner), {})[keyword] = new
+    return keywords
+
+
+def _accept_keywords(owner: Any, method: str, renamed: Mapping[str, str]) -> None:
+    """Let a method of a class also take keywords by their old names."""
+    begin = getattr(owner, method)
 
     @wraps(begin)
-    def translated(*given: object, **named: object) -> None:
+    def translated(*given: object, **named: object) -> object:
         for old in renamed.keys() & named.keys():
             new = renamed[old]
             if new in named:
                 raise TypeError(f"{owner.__name__}() got {new} twice: {old} is its old name")
             named[new] = named.pop(old)
-        begin(*given, **named)
+        return begin(*given, **named)
 
-    owner.__init__ = translated
+    setattr(owner, method, translated)
