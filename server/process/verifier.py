@@ -23,7 +23,10 @@ from net.store.errors import StoreClosed, StoreError
 
 PAUSE_S: Final = 0.02
 """After each slice: at most 50 MiB of pages, or 6,400 rows, a second."""
+RETRY_S_MIN: Final = 0.1
 RETRY_S: Final = 10
+"""The pause after a failed repair doubles up to this. The first is short: a repair of the store,
+for which that of the journal waits, is often over by then, and a crash meanwhile costs the data."""
 
 T = TypeVar("T")
 
@@ -65,9 +68,11 @@ class Verifier:
         metrics.damage_found_total += 1
         self.log.error("the journal is damaged; this member goes on, and writes a new one. "
                        "Do not stop it meanwhile, and check its disk", damage=damage)  # fmt: skip
+        pause_s = RETRY_S_MIN
         while (reason := await self._perform(journal_repair(self.driver))) is not None:
             self.log.warn("cannot write a new journal yet; trying again", reason=reason)
-            await trio.sleep(RETRY_S)
+            await trio.sleep(pause_s)
+            pause_s = min(2 * pause_s, RETRY_S)
         metrics.damaged_files -= 1
         self.log.info("replaced the damaged journal")
         self.wake()
