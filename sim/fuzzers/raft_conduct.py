@@ -103,7 +103,7 @@ class Conduct:
         for peer, message in heard:
             if len(inputs) == 1:
                 self._check_answer(message, [each for to, each in sent if to == peer], out)
-            self._hear(peer, message)
+            self._hear(peer, message, sent)
         self._check_writes(inputs, out)
         self._check_campaign(sent)
         self._check_transfer(out, sent)
@@ -160,9 +160,12 @@ class Conduct:
         elif isinstance(given, raft.Transfer) and self.transfer is None:
             self.transfer, self._urged_ms = (given, self._now_ms), _NEVER_MS
 
-    def _hear(self, peer: int, message: Message) -> None:
+    def _hear(self, peer: int, message: Message, sent: _Sent) -> None:
         if type(message) is wire.AppendEntries and message.term >= self._role.term:
-            self._heard_ms = self._patient_ms = self._moved_ms = self._now_ms
+            # An earlier input of the same step may have raised the term.
+            terms = [m.term for to, m in sent if to == peer and type(m) is wire.HigherTerm]
+            if message.term >= max(terms, default=0):
+                self._heard_ms = self._patient_ms = self._moved_ms = self._now_ms
         elif isinstance(message, wire.AppendEntriesResponse | wire.NeedSnapshot):
             follower = self._follower(peer)
             follower.unanswered_bytes = 0
