@@ -73,19 +73,21 @@ def start_again(cluster: Cluster, keeper: Keeper, plan: Plan) -> None:
 def verify(keeper: Keeper, acknowledged: dict[bytes, int]) -> int:
     """Find each put on each member; return how many were deleted and compacted, and so unknown.
 
-    A request may delete all keys. A put is then looked for at its own revision.
+    A request may delete all keys, so a put is looked for at its own revision.
     """
     unknown: set[bytes] = set()
     for number in range(MEMBERS):
         kvs = keeper.call("Range", on=number, key=PREFIX, range_end=PREFIX_END).kvs
         present = {each.key: (each.value, each.mod_revision) for each in kvs}
         for key, revision in acknowledged.items():
-            # An attempt that timed out may be applied after the one that was acknowledged.
-            if key in unknown or (key in present and present[key] >= (key, revision)):
-                continue
             then = keeper.call("Range", "compacted", on=number, key=key, revision=revision)
             if then is None:
-                unknown.add(key)
+                # An attempt that timed out may be applied after the one that was acknowledged.
+                if key not in present:
+                    unknown.add(key)
+                elif present[key] < (key, revision):
+                    detail = f"m{number + 1} has {present[key]}, not revision {revision}"
+                    raise FindingError(Verdict.LOST_WRITE, "an older version is there", detail)
             elif [(each.value, each.mod_revision) for each in then.kvs] != [(key, revision)]:
                 detail = f"m{number + 1} lacks {key!r}, which was put at revision {revision}"
                 detail += f"; it answers {then}"
