@@ -5,7 +5,7 @@ import gc
 import pytest
 from hypothesis import HealthCheck, settings
 
-pytest_plugins = ["tests.support.programs", "tests.support.tiers"]
+pytest_plugins = ["tests.support.disk_errors", "tests.support.programs", "tests.support.tiers"]
 
 settings.register_profile(
     "any machine", deadline=None, suppress_health_check=[HealthCheck.too_slow]

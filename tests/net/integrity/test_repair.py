@@ -20,7 +20,6 @@ from server.configuration.backups import Location, Retention
 from server.process.recover import Directory, state_faults
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.vfs import SimVfs
-from tests.support.disk_errors import second_words_of_a_dead_disk as second_words_of_a_dead_disk
 from tests.support.encryption import OLD, keyring
 from tests.support.rotting import MARK, Alone, content, directory, flip
 

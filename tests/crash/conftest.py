@@ -1,3 +1,0 @@
-"""Members on simulated disks."""
-
-from tests.support.disk_errors import second_words_of_a_dead_disk as second_words_of_a_dead_disk
