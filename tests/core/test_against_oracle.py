@@ -20,6 +20,7 @@ from tests.differential.refusals import REFUSALS, Refusal, too_large, ttl_too_la
 from tests.differential.requests import LEASE_IDS, Requests
 from tests.differential.trace import Outcome, Refused, Seen, Trace, first_difference, shown
 from tests.differential.trine import TrineOracle
+from tests.support.samples import sample
 from tests.support.wire_world import WireWorld
 
 pytestmark = pytest.mark.full
@@ -49,7 +50,7 @@ def is_of_the_core(operation: Operation) -> bool:
     return not (isinstance(operation, Call) and operation.method in OUTSIDE_THE_CORE)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", sample(range(3), in_ci=1))
 def test_the_core_answers_a_long_sequence_as_the_oracle_does(seed: int) -> None:
     generator = Generator(seed, oracle=TrineOracle(), range_stream=True, rewrites=seed % 2 == 0)
     operations = [op for op in generator.sequence(4_000) if is_of_the_core(op)]

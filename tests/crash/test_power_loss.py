@@ -9,6 +9,7 @@ import pytest
 from sim.environment.disk import DiskFaults
 from tests.crash.planted import Plant, answers_before_sync, drops_early, switches_early
 from tests.crash.world import Broken, Counts, World
+from tests.support.samples import sample
 
 pytestmark = pytest.mark.full
 
@@ -32,7 +33,7 @@ def lived(seeds: range) -> Counts:
     return total
 
 
-@pytest.mark.parametrize("block", range(3))
+@pytest.mark.parametrize("block", sample(range(3), in_ci=1))
 def test_nothing_acknowledged_is_lost(block: int) -> None:
     total = lived(range(block * 50, block * 50 + 50))
     assert total.power_losses >= 100

@@ -56,7 +56,8 @@ def test_each_user_gets_the_answers_that_etcd_gives(record: Record) -> None:
 def test_the_gateway_gives_each_user_the_answers_that_etcds_gives(
     record: Record, etcd_binary: Path, tmp_path: Path
 ) -> None:
-    steps = record[0].steps
+    """JSON costs several times as much as gRPC, so it plays the first third of the sequence."""
+    steps = record[0].steps[: len(record[0].steps) // 3]
 
     def play(address: str) -> list[Outcome]:
         with closing(GatewayEndpoint(address)) as endpoint:

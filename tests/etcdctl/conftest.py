@@ -1,6 +1,6 @@
 """Options for the etcdctl that is tested, and for the etcd that is compared with Trine.
 
-    pytest tests/etcdctl                           3.7 and 3.5, of .ci/peers
+    pytest tests/etcdctl                           3.7, of .ci/peers; with --slow also 3.5
     pytest tests/etcdctl --etcdctl DIR/etcdctl     this one; compared with the etcd beside it
 
 Environment variables have the same effect: TRINE_ETCDCTL=PATH, and TRINE_ETCD36=PATH for another
@@ -22,6 +22,7 @@ from tests.etcdctl.table import SCRIPTS
 from tests.etcdctl.verbs import VERBS, Verb
 from tests.support.members import Member, etcd, running, trine_with_peers
 from tests.support.programs import ETCDCTL, OLD_ETCD
+from tests.support.samples import sample
 
 assert SCRIPTS, "importing them enters their verbs"
 
@@ -43,7 +44,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.getgroup("etcdctl").addoption("--etcdctl", help="path of the etcdctl to be tried")
 
 
-@pytest.fixture(scope="session", params=["3.7", "3.5"])
+@pytest.fixture(scope="session", params=sample(["3.7", "3.5"], in_ci=1))
 def etcdctl(request: pytest.FixtureRequest) -> Path:
     """Return the etcdctl to test: that of each release, or only the one that --etcdctl names."""
     given = request.config.getoption("--etcdctl", default=None)

@@ -3,6 +3,7 @@
 import pytest
 
 from sim.batches.trial import attempt, batch_plan
+from tests.support.samples import sample
 
 pytestmark = pytest.mark.full
 
@@ -10,10 +11,10 @@ SHORT = {"engine": "raft", "members": 3, "duration_ms": 4_000}
 
 
 @pytest.mark.parametrize("tier", [1, 2])
-@pytest.mark.parametrize("first", range(0, 100, 10))
+@pytest.mark.parametrize("first", sample(range(0, 100, 5), in_ci=1))
 def test_digests_are_equal(tier, first, monkeypatch) -> None:
     plans = [
-        batch_plan(seed, {**SHORT, "fuzzers": []}, tier=tier) for seed in range(first, first + 10)
+        batch_plan(seed, {**SHORT, "fuzzers": []}, tier=tier) for seed in range(first, first + 5)
     ]
     digests = {}
     for wire in ("native", "python"):

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.members import CHECKOUT, Member, running, trine
+from tests.support.samples import sample
 
 pytestmark = pytest.mark.full
 
@@ -38,7 +39,7 @@ def command(*args: str) -> None:
     assert done.returncode == 0, done.stderr.decode()
 
 
-@pytest.mark.parametrize("mask", [0, 0o022, 0o777])
+@pytest.mark.parametrize("mask", sample([0, 0o777, 0o022], in_ci=2))
 def test_files_of_a_member_and_of_commands_are_private_under_every_umask(
     tmp_path: Path, mask: int
 ) -> None:

@@ -16,6 +16,7 @@ from core.model.operations import Put, Txn, is_readonly
 from net.etcd import decode
 from net.etcd.fast_decode import decode_put, decode_txn
 from net.pb import rpc_pb2 as pb
+from tests.support.samples import sample
 
 KEYS = (b"k", b"/registry/pods/default/pod-000123", b"\x12" * 9, b"n" * 110, b"n" * 124, b"n" * 200)
 REVISIONS = (0, 1, 127, 128, 300, 16383, 16384, 123_456, 1 << 21, 1 << 35, (1 << 63) - 1, -1)
@@ -59,7 +60,7 @@ def judge_txn(message: bytes) -> bool:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("key", KEYS[:4])
+@pytest.mark.parametrize("key", sample(KEYS[:4], in_ci=2))
 @pytest.mark.parametrize("value", VALUES)
 def test_what_clients_of_kubernetes_send_is_read_by_hand(key: bytes, value: bytes) -> None:
     for lease in LEASES[:-1]:

@@ -1,6 +1,6 @@
 """Structure-aware fuzzing: no input raises an exception, and all counters stay consistent.
 
-250,000 frames by default; TRINE_FUZZ_FRAMES asks for more.
+80,000 frames by default, 250,000 with --slow; TRINE_FUZZ_FRAMES asks for more.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.support.http2_storm import Storm
 
 pytestmark = pytest.mark.full
 
-FRAMES = int(os.environ.get("TRINE_FUZZ_FRAMES", "250000"))
+FRAMES = int(os.environ.get("TRINE_FUZZ_FRAMES", "0"))
 FRAMES_A_CONNECTION = 300
 
 
@@ -83,10 +83,11 @@ def check(connection: Connection[str]) -> None:
         assert not streams
 
 
-def test_no_conversation_breaks_the_codec() -> None:
+def test_no_conversation_breaks_the_codec(request: pytest.FixtureRequest) -> None:
+    frames = FRAMES or (250_000 if request.config.getoption("--slow") else 80_000)
     reasons: set[str] = set()
     seed = fed = 0
-    while fed < FRAMES:
+    while fed < frames:
         seed += 1
         random = Random(seed)
         careful = Careful(random)
