@@ -183,10 +183,21 @@ def _run_batch(batch: Batch, jobs: int, resume: str | None, html: str | None) ->
 @click.option("--start", type=click.IntRange(0), default=0, show_default=True, help="First seed.")
 @click.option("--bug", default="", help="Enable a planted bug, from sim/planted.")
 @click.option("--trace", is_flag=True, help="Print every step.")
-def fuzz(names: tuple[str, ...], seeds: int | None, start: int, bug: str, trace: bool) -> None:
+@click.option("--steps", metavar="N,N,...", help="Take only these steps of one seed.")
+@click.option("--html", type=click.Path(dir_okay=False),
+              help="Write an HTML report of the first failure, or of the last run.")  # fmt: skip
+def fuzz(
+    names: tuple[str, ...],
+    seeds: int | None,
+    start: int,
+    bug: str,
+    trace: bool,
+    steps: str | None = None,
+    html: str | None = None,
+) -> None:
     """Simulate parts of a member alone, such as raft or journal.
 
-    Without a name all fuzzers run. Each seed of `trine sim run` includes some.
+    Without a name all fuzzers run. A failure is shrunk. Each seed of `trine sim run` includes some.
     """
     from sim.batches.fuzzing import run_fuzzers
     from sim.plans.plan import FUZZERS
@@ -197,8 +208,13 @@ def fuzz(names: tuple[str, ...], seeds: int | None, start: int, bug: str, trace:
             _refuse("fuzz", f"unknown fuzzer {name!r}; known: {', '.join(FUZZERS)}")
     if bug and bug not in BUGS:
         _refuse("fuzz", _no_bug(bug, BUGS))
-    chosen = range(start, start + (seeds or (1 if trace else SEEDS)))
-    is_clean = run_fuzzers(names or FUZZERS, chosen, bug=bug, trace=trace, say=click.echo)
+    if steps is not None and not all(map(str.isdecimal, steps.split(","))):
+        _refuse("fuzz", f"--steps takes numbers with commas between them, not {steps!r}")
+    only = None if steps is None else [int(each) for each in steps.split(",")]
+    chosen = range(start, start + (seeds or (1 if trace or only else SEEDS)))
+    is_clean = run_fuzzers(
+        names or FUZZERS, chosen, bug=bug, trace=trace, say=click.echo, only=only, html=html
+    )
     sys.exit(0 if is_clean else EXIT_VERDICT)
 
 

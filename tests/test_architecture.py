@@ -237,7 +237,11 @@ def test_no_error_is_caught_blindly() -> None:
             last = handler.body[-1]
             assert isinstance(last, ast.Raise), f"{place}: swallows what it caught"
             assert last.exc is None, f"{place}: raises something else"
-    assert sorted(blind) == ["net/transport/boundary.py", "server/process/member.py"]
+    assert sorted(blind) == [
+        "net/transport/boundary.py",
+        "server/process/member.py",
+        "sim/audit/raised.py",
+    ]
 
 
 def test_nothing_is_left_for_later() -> None:

@@ -6,9 +6,12 @@ from pathlib import Path
 
 from sim.batches.task import Found
 from sim.fuzzers.catalogue import Fuzzed
+from sim.fuzzers.fuzzer import LAST
 
 TAIL_LINES = 20
 _FUZZER_LINES = 8
+_SHRUNK_LINES = 40
+_PLACES = 3
 INVARIANT = re.compile(r"INV-[A-Z]+(?:-[A-Z]+)*")
 _ONE_LOG = "One log: a committed index holds the same pack on every member, for ever."
 _BUG = "A broken invariant is a bug of Trine, never of a client (docs/INVARIANTS.md)."
@@ -78,10 +81,39 @@ def diverged(divergences: Mapping[str, tuple[int, str]]) -> list[Found]:
 
 
 def fuzzer_failed(name: str, seed: int, bug: str, fuzzed: Fuzzed) -> Found:
-    """Return a fuzzer's failure as a verdict, with its last steps and the command for all."""
-    command = f"trine sim fuzz {name} --start {seed} --trace" + (f" --bug {bug}" if bug else "")
-    lines = (*fuzzed.lines(_FUZZER_LINES), f"all steps: {command}")
-    return Found("fuzzer", f"fuzzer/{name}", fuzzed.guarantee, fuzzed.broken, lines, 0)
+    """Return a fuzzer's failure as a verdict, with its last steps and the commands for more."""
+    is_shrunk = fuzzed.only is not None
+    steps = fuzzed.lines(_SHRUNK_LINES if is_shrunk else _FUZZER_LINES)
+    earlier = len(fuzzed.steps) - len(steps)
+    lines = [
+        f"found in: {' < '.join(map(str, fuzzed.places[::-1][:_PLACES]))}",
+        f"this run had: {'; '.join(fuzzed.limits)}",
+        *([f"unusual odds: {odds_words(fuzzed)}"] if fuzzed.odds else []),
+        *([f"… {earlier} earlier lines"] if earlier else []),
+        *steps,
+        f"shrunk to {len(fuzzed.taken)}: {fuzz_command(name, seed, bug, fuzzed.taken)}"
+        if is_shrunk
+        else f"shrink it: {fuzz_command(name, seed, bug).replace('--trace', '--seeds 1')}",
+        f"all steps: {fuzz_command(name, seed, bug)}",
+    ]
+    return Found("fuzzer", f"fuzzer/{name}", fuzzed.guarantee, fuzzed.broken, tuple(lines), 0)
+
+
+def fuzz_command(name: str, seed: int, bug: str, only: Sequence[int] | None = None) -> str:
+    """Return the command that prints a fuzzer's run; with `only`, that of these steps."""
+    steps = "" if only is None else f" --steps {','.join(map(str, only)) or LAST}"
+    return f"trine sim fuzz {name} --start {seed}{steps} --trace" + f" --bug {bug}" * bool(bug)
+
+
+def odds_words(fuzzed: Fuzzed) -> str:
+    """Return the flags whose odds a run has changed."""
+    return ", ".join(f"{name} {share:.0%}" for name, share in fuzzed.odds)
+
+
+def headline(found: Found) -> str:
+    """Return the class of a verdict, its time and its reason. A fuzzer has no common clock."""
+    when = "" if found.check == "fuzzer" else f" at {found.time_us / 1e6:.3f} s"
+    return f"{found.klass}{when}  {found.why}"
 
 
 def broken(error: AssertionError, time_us: int = 0) -> Found:

@@ -59,7 +59,10 @@ class CoreFuzzer(Fuzzer):
 
     def step(self, given: inputs.Input) -> Sequence[Effect]:
         """Give the node an input, in a turn of its own."""
-        self.note(self.now_ms, "Installed" if type(given) is inputs.Installed else given)
+        if type(given) is inputs.Committed:
+            self.note(f"index {given.log_index}:", *(each.command for each in given.commands))
+        else:
+            self.note("a snapshot is installed" if type(given) is inputs.Installed else given)
         return self._take([*self.node.step(given), *self.node.begin_reads()])
 
     def work(self) -> Sequence[Effect]:

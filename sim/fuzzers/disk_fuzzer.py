@@ -33,7 +33,6 @@ class DiskFuzzer(Fuzzer):
                 self.note("start")
                 self.start()
                 self.is_running = True
-            self.note(action.__name__.strip("_"))
             action()
         except PowerLost:
             self.crash()

@@ -1,13 +1,25 @@
-"""What all fuzzers do: draw steps from a seed, record them, and compare results."""
+"""What all fuzzers do: draw steps from a seed, record them, and compare results.
+
+Each step has random numbers of its own. So a run stays valid without any of its steps, and the
+others draw what they drew before: `sim.fuzzers.shrinking` relies on that.
+"""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from bisect import bisect
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from random import Random
-from typing import ClassVar, NamedTuple, NoReturn, TypeVar
+from typing import ClassVar, Final, NamedTuple, NoReturn, TypeVar
+
+from sim.fuzzers.swarm import Swarm
+from sim.fuzzers.wording import difference
 
 T = TypeVar("T")
-Actions = Mapping[Callable[[], object], float]
+Action = Callable[[], object]
+Actions = Mapping[Action, float]
+
+LAST: Final = 0
+"""The number of `Fuzzer.finish`, which every run takes. The other steps count from 1."""
 
 
 class Setting(NamedTuple):
@@ -15,8 +27,18 @@ class Setting(NamedTuple):
 
     chance: Random
     steps: list[tuple[object, ...]]
-    """The steps taken so far, unformatted: most runs never print them."""
+    """The trace so far, unformatted: most runs never print it."""
     cleanup: ExitStack
+    only: Collection[int] | None = None
+    """The numbers of the steps to take; None for all."""
+    swarm: Swarm | None = None
+
+
+class Step(NamedTuple):
+    """The line of a trace with which a step begins."""
+
+    number: int
+    name: str
 
 
 class Fuzzer(ABC):
@@ -25,25 +47,43 @@ class Fuzzer(ABC):
     STEPS: ClassVar[int] = 300
 
     def __init__(self, setting: Setting) -> None:
-        self.chance, self._steps, self.cleanup = setting
+        self.chance, self._steps, self.cleanup, self._kept_steps, swarm = setting
+        self._run_seed = self.chance.getrandbits(62)
+        self._swarm = swarm or Swarm(self._run_seed)
 
     @abstractmethod
     def actions(self) -> Actions:
         """Return the kinds of steps with their usual weights."""
+
+    def opening(self) -> Sequence[Action]:
+        """Return the steps with which every run begins. Shrinking may remove them too."""
+        return ()
 
     @abstractmethod
     def finish(self) -> None:
         """End all faults, and check that nothing is left to do."""
 
     def run(self) -> None:
-        """Take all steps. Each run makes some kinds rare and others frequent (swarm testing)."""
-        actions = self.actions()
-        weights = [weight * self.pick(0.2, 1, 1, 3) for weight in actions.values()]
-        for action in self.chance.choices(list(actions), weights, k=self.STEPS):
+        """Take all steps."""
+        for action in self.course():
             self.perform(action)
         self.finish()
 
-    def perform(self, action: Callable[[], object]) -> None:
+    def course(self) -> Iterator[Action]:
+        """Yield each step when it is due; at the end `finish` is due.
+
+        Each run makes some kinds of steps rare and others frequent (swarm testing).
+        """
+        actions = self.actions()
+        weights = [weight * self.pick(0.2, 1, 1, 3) for weight in actions.values()]
+        drawn = *self.opening(), *self.chance.choices(list(actions), weights, k=self.STEPS)
+        for number, action in enumerate(drawn, 1):
+            if self._kept_steps is None or number in self._kept_steps:
+                self._begin_step(number, action.__name__)
+                yield action
+        self._begin_step(LAST, "finish")
+
+    def perform(self, action: Action) -> None:
         """Take one step."""
         action()
 
@@ -55,8 +95,17 @@ class Fuzzer(ABC):
         """Return True in this share of the calls."""
         return self.chance.random() < share
 
+    def flag(self, name: str, usual: float) -> bool:
+        """Return True with the odds that this run has for a name: `usual`, 0, 5 or 50 %."""
+        return self.chance.random() < self._swarm.odds(name, usual)
+
+    def vary(self, name: str, *values: T) -> T:
+        """Return one of the values. A run may never get some of them, and mostly get others."""
+        weights = self._swarm.weights(name, len(values))
+        return values[bisect(weights, self.chance.random() * weights[-1])]
+
     def note(self, *parts: object) -> None:
-        """Record a line of the trace."""
+        """Record a line of the trace. Its parts are shown as they are at the end of the run."""
         self._steps.append(parts)
 
     def damaged(self, data: bytes) -> bytes:
@@ -66,10 +115,14 @@ class Fuzzer(ABC):
             return data[:at]
         return data[:at] + bytes([data[at] ^ 1 << self.chance.randrange(8)]) + data[at + 1 :]
 
+    def _begin_step(self, number: int, name: str) -> None:
+        self.chance.seed(self._run_seed + number)
+        self._steps.append((Step(number, name),))
+
 
 def same(what: str, found: object, due: object) -> None:
-    """Require that a result is the one that is due."""
-    assert found == due, " ".join(f"{what}: {found!r:.400}, not {due!r:.400}".split())
+    """Require that a result is the one that is due. The message names the first difference."""
+    assert found == due, difference(what, found, due)
 
 
 def broken(invariant: str, words: str) -> NoReturn:

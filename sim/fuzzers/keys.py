@@ -32,8 +32,8 @@ from sim.etcd_oracle.errors import OracleError
 from sim.etcd_oracle.oracle import Oracle
 from sim.etcd_oracle.ranges import Release
 from sim.fuzzers.core_fuzzer import CoreFuzzer, answers_in, only
-from sim.fuzzers.fuzzer import Actions, Setting, same
-from sim.fuzzers.kv_requests import LEASES, KvRequests
+from sim.fuzzers.fuzzer import Action, Actions, Setting, same
+from sim.fuzzers.kv_requests import KvRequests
 
 _TRINE: Final = Release(keys_only_shows_lease=True, txn_checks_lease_before_key=True)
 
@@ -62,8 +62,9 @@ class KeysFuzzer(CoreFuzzer):
         self._encoder = Encoder(cluster_id=0, member_id=0)
         self._reads: list[_Read] = []
         self.cleanup.enter_context(swapped(usage, "SLICE_ROWS", self.pick(2, 250)))
-        for _ in self._draw.all:
-            self._put()
+
+    def opening(self) -> Sequence[Action]:
+        return [self._put] * len(self._draw.all)
 
     def actions(self) -> Actions:
         return {
@@ -117,7 +118,7 @@ class KeysFuzzer(CoreFuzzer):
         self._compare(answers_in(effects)[0], _outcome(lambda: self._oracle.txn(request)))
 
     def _lease(self) -> None:
-        lease, longest_s = self.pick(*LEASES), limits.LEASE_TTL_S_MAX
+        lease, longest_s = self._draw.lease(), limits.LEASE_TTL_S_MAX
         if self.odds(0.3):
             self._write(pb.LeaseRevokeRequest(ID=lease), ops.LeaseRevoke(lease))
         else:
@@ -140,8 +141,9 @@ class KeysFuzzer(CoreFuzzer):
             self._compare(answers[0], self._oracle.call("Alarm", listed))
 
     def _write(self, request: Message, command: ops.Command | Failure) -> None:
-        self.note(request)
         due = _outcome(lambda: self._oracle.call("", request))
+        if isinstance(command, Failure):
+            self.note(request, "->", command)
         if isinstance(command, ops.Txn):
             # Only the member whose client waits reads a transaction's ranges.
             effects = self.step(inputs.CommandReceived(0, command, 0))
@@ -157,7 +159,7 @@ class KeysFuzzer(CoreFuzzer):
     # Reads.
 
     def _range(self, request: pb.RangeRequest | None = None) -> None:
-        request = request or self._draw.range(whole=self.odds(0.2))
+        request = request or self._draw.range(whole=self.flag("all keys", 0.2))
         query = decode.range_query(request)
         effects = self._begin(_Read(request, self.state.revision), checks.check_range(query), query)
         is_plain = not (query.sort_order or query.sort_target or any(query[-4:]))

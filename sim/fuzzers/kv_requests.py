@@ -6,7 +6,7 @@ from net.pb import rpc_pb2 as pb
 from sim.etcd_oracle.history import History
 from sim.fuzzers.fuzzer import Fuzzer
 
-LEASES: Final = (1, 300, -5)
+LEASES: Final = (1, 300, -5, 2**63 - 1, -(2**63))
 _EDGES: Final = (b"\0", b"/r/a/0\0", b"a", b"\xff", b"\xff\xff")
 _PREFIXES: Final = ((b"/r/a/", b"/r/a0"), (b"/r/", b"/r0"), (b"\xff", b"\0"), (b"a", b"b"))
 _TEXT: Final = bytes(range(256)) * 65
@@ -17,23 +17,30 @@ class Keys:
 
     def __init__(self, fuzzer: Fuzzer) -> None:
         self.pick, self.odds, self.between = fuzzer.pick, fuzzer.odds, fuzzer.chance.randint
+        self.flag, self.vary = fuzzer.flag, fuzzer.vary
         count = self.pick(2, 8, 30, 70)
         self.all = (*_EDGES, *(b"/r/%c/%d" % (b"ab"[at % 2], at) for at in range(count)))
+        self._hot: list[bytes] = fuzzer.chance.sample(self.all, 3)
+        self._leases = fuzzer.chance.sample(LEASES, self.pick(1, 2, 3))
         # Near 128 bytes the length of a record takes a second byte, and near 16,384 a third.
         self._sizes = self.pick((0, 3), (0, 40), (100, 120))
 
     def key(self) -> bytes:
-        """Return a key."""
-        return self.pick(*self.all)
+        """Return a key. In some runs many requests meet at three keys."""
+        return self.pick(*(self._hot if self.flag("hot keys", 0) else self.all))
 
     def span(self) -> tuple[bytes, bytes]:
         """Return a key and the end of a range, in any of etcd's forms."""
         one, other = self.key(), self.key()
         ordered = min(one, other), max(one, other)
-        return self.pick(
-            (one, b""), (one, b""), (one, b"\0"), (b"\0", b"\0"), (one, other), ordered, ordered,
-            self.pick(*_PREFIXES),
+        return self.vary(
+            "span", (one, b""), (one, b""), (one, b"\0"), (b"\0", b"\0"), (one, other), ordered,
+            ordered, self.pick(*_PREFIXES), (one, one + b"\0"),
         )  # fmt: skip
+
+    def lease(self) -> int:
+        """Return the id of a lease."""
+        return self.pick(*self._leases)
 
     def value(self) -> bytes:
         """Return a value that differs from others in a few bytes, as objects of Kubernetes do."""
@@ -52,7 +59,7 @@ class KvRequests(Keys):
     def revision(self) -> int:
         """Return a revision from just before the compact one to just after the head."""
         low, head = max(1, self._history.compacted), self._history.revision
-        if self.odds(0.3):
+        if self.flag("revision at an edge", 0.3):
             return self.pick(low, head) + self.pick(-1, 0, 1)
         return self.between(low, head)
 
@@ -60,41 +67,45 @@ class KvRequests(Keys):
         """Return a read; with `whole`, of all keys."""
         key, end = (b"\0", b"\0") if whole else self._span()
         request = pb.RangeRequest(
-            key=key, range_end=end, limit=self.pick(0, 0, 0, 0, -1, 1, 2, 3, 9, 20),
-            revision=self.pick(0, self.revision()), serializable=self.odds(0.5),
-            keys_only=self.odds(0.15), count_only=self.odds(0.1),
+            key=key, range_end=end,
+            limit=self.vary("limit", -1, 1, 2, 3, 9, 20, 2**63 - 1) * self.flag("limit", 0.6),
+            revision=self.revision() * self.flag("revision", 0.5),
+            serializable=self.flag("serializable", 0.5), keys_only=self.flag("keys_only", 0.15),
+            count_only=self.flag("count_only", 0.1),
         )  # fmt: skip
-        if self.odds(0.3):
-            request.sort_order = cast("pb.RangeRequest.SortOrder", self._enum(3))
-            request.sort_target = cast("pb.RangeRequest.SortTarget", self.pick(0, self._enum(5)))
-        while self.odds(0.12):
+        if self.flag("sort", 0.3):
+            request.sort_order = cast("pb.RangeRequest.SortOrder", self._enum("order", 3))
+            target = self.pick(0, self._enum("sort target", 5))
+            request.sort_target = cast("pb.RangeRequest.SortTarget", target)
+        while self.flag("revision filter", 0.12):
             name = f"{self.pick('min', 'max')}_{self.pick('mod', 'create')}_revision"
             setattr(request, name, self.revision())
         return request
 
     def put(self) -> pb.PutRequest:
         """Return a put."""
-        keeps_value = self.odds(0.08)
+        keeps_value = self.flag("ignore_value", 0.08)
         return pb.PutRequest(
             key=b"" if self.odds(0.01) else self.key(),
             value=b"" if keeps_value and self.odds(0.9) else self.value(),
-            lease=self.pick(*LEASES) if self.odds(0.2) else 0,
-            prev_kv=self.odds(0.4), ignore_value=keeps_value, ignore_lease=self.odds(0.08),
+            lease=self.lease() if self.flag("lease", 0.2) else 0,
+            prev_kv=self.flag("prev_kv", 0.4), ignore_value=keeps_value,
+            ignore_lease=self.flag("ignore_lease", 0.08),
         )  # fmt: skip
 
     def delete(self) -> pb.DeleteRangeRequest:
         """Return a deletion, mostly of one key."""
-        key, end = self._span() if self.odds(0.3) else (self.key(), b"")
-        return pb.DeleteRangeRequest(key=key, range_end=end, prev_kv=self.odds(0.5))
+        key, end = self._span() if self.flag("range deletion", 0.3) else (self.key(), b"")
+        return pb.DeleteRangeRequest(key=key, range_end=end, prev_kv=self.flag("prev_kv", 0.5))
 
     def txn(self) -> pb.TxnRequest:
         """Return a transaction."""
-        if self.odds(0.25):  # The form that kube-apiserver sends has code of its own.
+        if self.flag("guarded put", 0.25):  # The form of kube-apiserver has code of its own.
             read = pb.RequestOp(request_range=pb.RangeRequest(key=self.key()))
             put = pb.RequestOp(request_put=self.put())
             failure = [read] * self.between(0, 1)
             return pb.TxnRequest(compare=[self._compare()], success=[put], failure=failure)
-        if self.odds(0.1):  # etcd lets a deletion without an end change a key a second time.
+        if self.flag("key changed twice", 0.1):  # etcd allows it for a deletion without an end.
             rest = pb.DeleteRangeRequest(key=self.key(), range_end=b"\0")
             put = pb.RequestOp(request_put=pb.PutRequest(key=rest.key, value=self.value()))
             both = [put, pb.RequestOp(request_delete_range=rest)]
@@ -107,7 +118,7 @@ class KvRequests(Keys):
         )
 
     def _operation(self, *, writes: bool) -> pb.RequestOp:
-        if not writes or self.odds(0.25):
+        if not writes or self.flag("read among writes", 0.25):
             return pb.RequestOp(request_range=self.range())
         if self.odds(0.55):
             return pb.RequestOp(request_put=self.put())
@@ -116,10 +127,10 @@ class KvRequests(Keys):
         return pb.RequestOp(request_txn=self.txn()) if self.odds(0.95) else pb.RequestOp()
 
     def _compare(self) -> pb.Compare:
-        key, end = self._span() if self.odds(0.4) else (self.key(), b"")
+        key, end = self._span() if self.flag("range compare", 0.4) else (self.key(), b"")
         compare = pb.Compare(key=key, range_end=end)
-        compare.result = cast("pb.Compare.CompareResult", self._enum(4, 4))
-        compare.target = cast("pb.Compare.CompareTarget", self._enum(5, 5))
+        compare.result = cast("pb.Compare.CompareResult", self._enum("result", 4, 4))
+        compare.target = cast("pb.Compare.CompareTarget", self._enum("target", 5, 5))
         name = ("version", "create_revision", "mod_revision", "value", "lease")[compare.target % 5]
         row = self._history.newest(self.pick(key, self.key()), self._history.revision)
         if row is not None:
@@ -129,5 +140,5 @@ class KvRequests(Keys):
     def _span(self) -> tuple[bytes, bytes]:
         return (b"", b"") if self.odds(0.01) else self.span()
 
-    def _enum(self, count: int, unknown: int = -1) -> int:
-        return self.pick(unknown, count) if self.odds(0.03) else self.between(0, count - 1)
+    def _enum(self, name: str, count: int, unknown: int = -1) -> int:
+        return self.pick(unknown, count) if self.odds(0.03) else self.vary(name, *range(count))

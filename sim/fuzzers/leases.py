@@ -14,6 +14,7 @@ from core.model.errors import NO_LEADER
 from core.model.limits import LEASE_CLOCK_STEP_MS_MAX
 from sim.fuzzers.core_fuzzer import CoreFuzzer, answers_in, only
 from sim.fuzzers.fuzzer import Actions, Setting, same
+from sim.fuzzers.kv_requests import LEASES
 
 
 class LeasesFuzzer(CoreFuzzer):
@@ -23,7 +24,7 @@ class LeasesFuzzer(CoreFuzzer):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self._ids = range(1, self.pick(3, 8, 16, 16))
+        self._ids = (*LEASES, *range(2, 12))[: self.pick(2, 7, 15, 15)]
         self._leads = False
         self._granted: dict[int, LeaseGranted] = {}
         self._left_ms: dict[int, int] = {}
@@ -68,7 +69,7 @@ class LeasesFuzzer(CoreFuzzer):
                     self._left_ms[lease] = ttl_s * 1000
 
     def _grant(self) -> None:
-        self.apply(ops.LeaseGrant(self.pick(*self._ids), self.pick(2, 3, 5, 60)))
+        self.apply(ops.LeaseGrant(self.pick(*self._ids), self.vary("ttl", 2, 3, 5, 60)))
 
     def _revoke(self) -> None:
         self.apply(ops.LeaseRevoke(self.pick(*self._ids)))
@@ -95,7 +96,7 @@ class LeasesFuzzer(CoreFuzzer):
         self.ask(token, ops.LeaseLeases())
 
     def _wait(self) -> None:
-        step_ms = self.pick(500, 500, LEASE_CLOCK_STEP_MS_MAX, 1, 30_000)
+        step_ms = self.vary("pause", 500, 500, LEASE_CLOCK_STEP_MS_MAX, 1, 30_000)
         for lease, left_ms in self._left_ms.items() if self._leads else ():
             if lease not in self._expiring:
                 self.require_wakeup(self.now_ms + left_ms, f"lease {lease} expires")
@@ -121,7 +122,7 @@ class LeasesFuzzer(CoreFuzzer):
         ending = {lease for lease, each in self._expiring.items() if each == sequence}
         for lease in ending:
             del self._expiring[lease]
-        if self.odds(0.3):
+        if self.flag("lost expiry", 0.3):
             self.fail(sequence)
         else:
             left = set(self._granted) - ending
@@ -134,6 +135,6 @@ class LeasesFuzzer(CoreFuzzer):
         self.term += 1
         self._leads = False
         self.step(inputs.Deposed(self.term))
-        self._leads = self.odds(0.8)
+        self._leads = not self.flag("follower", 0.2)
         if self._leads:
             self.step(inputs.Elected(self.term))

@@ -13,13 +13,13 @@ def drawn_change(fuzzer: Fuzzer) -> ops.MembersChange:
     pick = fuzzer.pick
     number, role = pick(*range(1, 8)), pick(*map(int, MemberRole))
     urls = (f"u{number}", f"u{pick(*range(1, 12))}")[: pick(1, 1, 2)]
-    if fuzzer.odds(0.08):
+    if fuzzer.flag("removal", 0.08):
         return ops.MemberRemove(number)
     changes: tuple[ops.MembersChange, ...] = (
         ops.MemberAdd(number, urls, role, 2), ops.MemberUpdate(number, urls),
         ops.MemberPromote(number), ops.RoleAssign(number, role, pick(0, 0, 1, 2, 3)),
     )  # fmt: skip
-    return pick(*changes)
+    return fuzzer.vary("change", *changes)
 
 
 class MemberTable:

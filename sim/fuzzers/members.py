@@ -287,7 +287,7 @@ class MembersFuzzer(CoreFuzzer):
 
     def _link(self) -> None:
         number = self.pick(*self._peers)
-        if self.odds(0.75):
+        if not self.flag("broken link", 0.25):
             self._connect(number)
         else:
             self._set_link(number, is_up=False)
@@ -315,7 +315,8 @@ class MembersFuzzer(CoreFuzzer):
     def _progress(self) -> None:
         for peer in self._peers.values():
             behind = self.pick(1, _IN_SYNC, _READY) - self.pick(0, 1)
-            peer.match, peer.has_room = self.pick(behind, _LAST_INDEX), self.odds(0.85)
+            peer.match = behind if self.flag("behind", 0.5) else _LAST_INDEX
+            peer.has_room = not self.flag("full disk", 0.15)
         self._tell_progress()
 
     def _tell_progress(self) -> None:

@@ -97,7 +97,7 @@ class RequestsFuzzer(CoreFuzzer):
             self._open[token] = _Open("log", each.sequence)
 
     def _commit(self) -> None:
-        pack = [self._log.pop(0) for _ in self._log[: self.pick(0, 1, 1, 3)]]
+        pack = [self._log.pop(0) for _ in self._log[: self.vary("pack", 0, 1, 1, 3)]]
         for each in pack:
             self._end("log", each.sequence, None)
         self._end("index", self.state.applied_index + 1, None)
@@ -128,7 +128,7 @@ class RequestsFuzzer(CoreFuzzer):
             self.fail(self._log.pop().sequence)
 
     def _read(self) -> None:
-        token, is_forwarded = next(self.tokens), self.odds(0.2)
+        token, is_forwarded = next(self.tokens), self.flag("forwarded read", 0.2)
         if is_forwarded and self._leader != ME:
             self._due[token] = errors.NO_LEADER
         else:
@@ -140,7 +140,7 @@ class RequestsFuzzer(CoreFuzzer):
         for read in [each for each in self._open.values() if each.awaits == "round"][:1]:
             if not (number := read.number):
                 return
-            if self.odds(0.2):
+            if self.flag("lost round", 0.2):
                 self._end("round", number, errors.LEADER_CHANGED)
                 self.step(inputs.ReadLost(number))
             else:
@@ -148,7 +148,7 @@ class RequestsFuzzer(CoreFuzzer):
 
     def _await_index(self, request: _Open) -> int:
         applied = self.state.applied_index
-        self._commit_index = max(self._commit_index, applied + self.pick(0, 0, 1, 2))
+        self._commit_index = max(self._commit_index, applied + self.vary("lag", 0, 0, 1, 2))
         request.awaits, request.number = "index", self._commit_index
         self._end("index", applied, None)
         return self._commit_index
@@ -179,7 +179,7 @@ class RequestsFuzzer(CoreFuzzer):
             self.step(inputs.LeaderAnswered(number, answer))
 
     def _change_leader(self) -> None:
-        before, self._leader = self._leader, self.pick(0, ME, 2, 2, 3)
+        before, self._leader = self._leader, self.vary("leader", 0, ME, 2, 2, 3)
         self.term += 1
         if before:
             self._lost_ms = self.now_ms

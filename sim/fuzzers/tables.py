@@ -62,7 +62,7 @@ class TablesFuzzer(CoreFuzzer):
             TrustedKey(key, text, self.pick("", "1", "2", "3"), number),
             Backup(key, text, 1, number, 3, "ff", "1", self.odds(0.5)),
         )  # fmt: skip
-        return self.pick(*rows)
+        return self.vary("table", *rows)
 
     def _is_strangers(self, row: Row) -> bool:
         known = ("", *map(str, self._table.members))
@@ -73,9 +73,9 @@ class TablesFuzzer(CoreFuzzer):
         command = ManagementChange(())
         for row in [self._row() for _ in range(self.pick(1, 2, 3))]:
             known = after.pop((type(row), row[0]), None)
-            was = self.pick(None, row) if self.odds(0.1) else known
+            was = self.pick(None, row) if self.flag("stale edit", 0.1) else known
             is_valid &= was == known
-            if was is not None and self.odds(0.4):
+            if was is not None and self.flag("deletion", 0.4):
                 edit = delete(was)
             else:
                 edit, after[type(row), row[0]] = replace(was, row), row

@@ -20,8 +20,9 @@ from sim.fuzzers.core_fuzzer import CONFIG, CoreFuzzer, answers_in
 from sim.fuzzers.fuzzer import Actions, Setting, same
 
 _ROOT: Final = "root"
-_USERS: Final = (_ROOT, "ann", "b %\n")
+_USERS: Final = (_ROOT, "staff", "b %\n")
 _ROLES: Final = (_ROOT, "staff", "gäst")
+"""Two of them are also names of users."""
 _KEYS: Final = (b"a", b"a\0", b"b %", b"c")
 _PLACES: Final = (*_KEYS, *(key + b"\0" for key in _KEYS))
 """One key of every range that a permission can cover or leave out."""
@@ -72,7 +73,8 @@ class UsersFuzzer(CoreFuzzer):
 
     def _span(self) -> tuple[bytes, bytes]:
         key = self.pick(*_KEYS)
-        return key, self.pick(b"", b"", b"\0", *(each for each in _KEYS if each > key))
+        end = self.pick(b"\0", *(each for each in _KEYS if each > key))
+        return key, end if self.flag("range", 0.5) else b""
 
     # Changes.
 
@@ -98,7 +100,8 @@ class UsersFuzzer(CoreFuzzer):
         self._change(auth.AuthEnable())
 
     def _permit(self) -> None:
-        role, kind = self._name(_ROLES), auth.NOT_GIVEN if self.odds(0.03) else self.pick(0, 1, 2)
+        role = self._name(_ROLES)
+        kind = auth.NOT_GIVEN if self.odds(0.03) else self.vary("kind", 0, 1, 2)
         span = self.pick((b"", b""), (b"c", b"c"), (b"c", b"a")) if self.odds(0.1) else self._span()
         grant = auth.RoleGrantPermission(role, kind, *span)
         self._change(grant if self.odds(0.5) else auth.RoleRevokePermission(role, *span))
@@ -209,14 +212,22 @@ class UsersFuzzer(CoreFuzzer):
 
     # Requests.
 
-    def _operation(self) -> ops.Operation:
-        if self.odds(0.15):
+    def _operation(self, depth: int = 0) -> ops.Operation:
+        if depth < 2 and self.flag("txn", 0.15):
             compares = (ops.Compare(0, 0, *self._span(), 0),) * self.pick(0, 1)
-            return ops.Txn(compares, (self._operation(),), (self._operation(),) * self.pick(0, 1))
+            success, failure = self._operation(depth + 1), self._operation(depth + 1)
+            return ops.Txn(compares, (success,), (failure,) * self.pick(0, 1))
         if self.odds(0.5):
-            return ops.Put(self.pick(*_KEYS), b"", self.pick(0, 1, 1), self.odds(0.3))
+            lease, keeps_lease = int(self.flag("lease", 0.65)), self.flag("ignore_lease", 0.05)
+            return ops.Put(
+                self.pick(*_KEYS), b"", lease * (not keeps_lease), self.flag("prev_kv", 0.3),
+                self.flag("ignore_value", 0.05), keeps_lease,
+            )  # fmt: skip
         span = self._span()
-        return ops.Range(*span) if self.odds(0.5) else ops.DeleteRange(*span, self.odds(0.3))
+        if self.odds(0.5):
+            keys_only, count_only = self.flag("keys_only", 0.1), self.flag("count_only", 0.1)
+            return ops.Range(*span, keys_only=keys_only, count_only=count_only)
+        return ops.DeleteRange(*span, self.flag("prev_kv", 0.3))
 
     def _use(self) -> None:
         if not self.state.leases:
@@ -226,11 +237,11 @@ class UsersFuzzer(CoreFuzzer):
             ops.LeaseLeases(), ops.RangeStream(ops.Range(*self._span())), ops.Compact(1),
         )  # fmt: skip
         who = self._name(_USERS)
-        request = self.pick(*others) if self.odds(0.25) else self._operation()
+        request = self.pick(*others) if self.flag("lease request", 0.25) else self._operation()
         needs = list(self._needs(request))
         may = who == _ROOT or all(self._may(who, *each) for each in needs)
         if isinstance(request, ops.Put | ops.DeleteRange | ops.Txn):
-            is_old = self.odds(0.1)
+            is_old = self.flag("old auth revision", 0.1)
             may = may and not is_old
             (answer,) = self.apply(ops.AuthenticatedCommand(who, self._revision - is_old, request))
         elif isinstance(request, ops.LeaseRevoke | ops.Compact):

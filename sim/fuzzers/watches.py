@@ -99,12 +99,13 @@ class WatchesFuzzer(CoreFuzzer):
         self._open()
 
     def _create(self) -> None:
-        stream, head, odds = self.pick(*self._streams), self.state.revision, self.odds
+        stream, head, flag = self.pick(*self._streams), self.state.revision, self.flag
         key, end = self._keys.span()
         start = self.pick(head, self.state.compact_revision) + self.pick(-1, 0, 1, 2)
         want = WatchCreate(
-            key, end, self.pick(0, start), odds(0.5), odds(0.2), odds(0.2), odds(0.5),
-            self.pick(0, 0, 0, 1, 2, 3), odds(0.3),
+            key, end, start * flag("start_revision", 0.5), flag("progress_notify", 0.5),
+            flag("no_put", 0.2), flag("no_delete", 0.2), flag("prev_kv", 0.5),
+            self.pick(1, 2, 3, 2**63 - 1) * flag("watch_id", 0.5), flag("fragment", 0.3),
         )  # fmt: skip
         ((_, told),) = only(Notify, self.step(inputs.WatchCreateReceived(stream, want)))
         is_taken = want.watch_id and want.watch_id in stream.watches
@@ -129,14 +130,14 @@ class WatchesFuzzer(CoreFuzzer):
 
     def _stall(self) -> None:
         stream = self.pick(*self._streams)
-        stream.is_stalled = self.odds(0.4)
+        stream.is_stalled = self.flag("stall", 0.4)
         self.step(inputs.RoomChanged(stream, stream.is_stalled))
 
     def _commands(self) -> list[Command]:
         keys = self._keys
         puts = tuple(Put(key, keys.value()) for key in self.chance.sample(keys.all, 3))
         kinds: tuple[Command, ...] = (*puts, Txn((), puts, ()), DeleteRange(*keys.span()))
-        return [self.pick(*kinds) for _ in range(self.pick(1, 1, 3))]
+        return [self.vary("command", *kinds) for _ in range(self.pick(1, 1, 3))]
 
     def _write(self) -> None:
         self.apply(*self._commands())
@@ -147,7 +148,7 @@ class WatchesFuzzer(CoreFuzzer):
                     self._require_synced(watch)
 
     def _compact(self) -> None:
-        self.apply(Compact(self.state.revision - self.pick(0, 1, 2, 10)))
+        self.apply(Compact(self.state.revision - self.vary("kept revisions", 0, 1, 2, 10)))
 
     def _snapshot(self) -> None:
         for stream in self._streams:

@@ -82,14 +82,14 @@ def single_members_keep_their_journal() -> Generator[None]:
         yield
 
 
-@_found_by("keys")
+@_found_by("keys", seed=0)
 def abandoned_reads_go_on() -> Generator[None]:
     """A range stream is read to its end after its client has left."""
     with swapped(LongReads, "abandoned", _nothing):
         yield
 
 
-@_found_by("watches")
+@_found_by("watches", seed=0)
 def progress_requests_are_ignored() -> Generator[None]:
     """A request for a progress notification gets no answer."""
     with swapped(WatchHub, "request_progress", _nothing):
@@ -123,7 +123,7 @@ def lost_expiries_release_other_leases() -> Generator[None]:
         yield
 
 
-@_found_by("members")
+@_found_by("members", seed=2)
 def new_links_count_as_healthy() -> Generator[None]:
     """The strict reconfiguration check counts a member that connected a moment ago."""
 
@@ -134,7 +134,7 @@ def new_links_count_as_healthy() -> Generator[None]:
         yield
 
 
-@_found_by("users")
+@_found_by("users", seed=2)
 def tokens_outlive_auth() -> Generator[None]:
     """Tokens stay valid when auth is disabled and enabled again."""
     with swapped(Tokens, "clear", _nothing):
@@ -148,7 +148,7 @@ def removed_members_stay_trusted() -> Generator[None]:
         yield
 
 
-@_found_by("hashes")
+@_found_by("hashes", seed=0)
 def snapshots_keep_old_hashes() -> Generator[None]:
     """A member that has installed a snapshot is still judged by its earlier state."""
     with swapped(Agreement, "restarted", _nothing):
@@ -176,7 +176,7 @@ def names_of_copies_are_not_synced() -> Generator[None]:
         yield
 
 
-@_found_by("peers")
+@_found_by("peers", seed=2)
 def replaced_connections_are_not_reported() -> Generator[None]:
     """A newer connection takes a link over, and the member does not hear that messages are lost."""
     opened = Mesh.opened

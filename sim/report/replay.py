@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from sim.batches.findings import TAIL_LINES, tail_before
+from sim.batches.findings import TAIL_LINES, headline, tail_before
 from sim.batches.task import Found
 from sim.batches.trial import Trial, attempt
 from sim.generation.plan_file import write_plan
@@ -66,7 +66,7 @@ def replay_plan(
 def told_lines(found: Found) -> list[str]:
     """Return the lines of a verdict."""
     return [
-        f"FAIL {found.klass} at {found.time_us / 1e6:.3f} s  {found.why}",
+        f"FAIL {headline(found)}",
         f"    guarantee: {found.words}",
         *(f"    {line}" for line in found.lines),
     ]

@@ -40,6 +40,18 @@ def small_limits(seed: int) -> Generator[None]:
         yield
 
 
+def lowered_limits(seed: int, slices: int, *, has_long_packs: bool) -> list[str]:
+    """Say what `small_limits`, `sim.runs.slices` and `as_long_packs` change for a run."""
+    lowered = {
+        f"slices of {slices}": slices > 0,
+        "deltas of every value": seed % 4 != 3,
+        "bulk deletion and staged batches from 2 keys": seed % 4 != 3,
+        "housekeeping after 2 answers": seed % 8 == 6,
+        "every pack as a long one": has_long_packs,
+    }
+    return [words for words, is_so in lowered.items() if is_so]
+
+
 @contextmanager
 def few_lives(count: int) -> Generator[None]:
     """Let whole members name only so many of their starts; 0: as shipped."""

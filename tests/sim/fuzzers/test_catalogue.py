@@ -1,9 +1,13 @@
 """The fuzzers pass on the product, repeat themselves, and are part of every batch."""
 
+import re
+
 import pytest
 from click.testing import CliRunner
 
+from core.apply import machine
 from sim.batches.trial import batch_plan
+from sim.environment.swapping import swapped
 from sim.fuzzers.catalogue import fuzz
 from sim.generation.plan_file import options_of
 from sim.main import sim
@@ -31,13 +35,43 @@ def test_fuzzers_change_nothing_else_in_a_plan():
 
 
 def test_a_failed_seed_names_the_command_that_shows_all_its_steps():
-    replayed = CliRunner().invoke(sim, "replay 1 --bug progress_requests_are_ignored")
+    replayed = CliRunner().invoke(sim, "replay 2 --bug progress_requests_are_ignored")
     command = replayed.output.partition("all steps: trine sim ")[2].splitlines()[0]
-    assert command == "fuzz watches --start 1 --trace --bug progress_requests_are_ignored"
+    assert command == "fuzz watches --start 2 --trace --bug progress_requests_are_ignored"
     traced = CliRunner().invoke(sim, command)
     assert (replayed.exit_code, traced.exit_code) == (1, 1)
-    assert traced.output.startswith("0 WatchOpened(stream=stream 1,")
-    assert "answers to a progress request: 0, not 1" in traced.output
+    assert traced.output.startswith("  WatchOpened(stream=stream 1")
+    assert "answers to a progress request: found 0, expected 1" in traced.output
+
+
+def test_a_failure_is_shrunk_to_the_steps_that_it_needs_and_they_fail_again(tmp_path):
+    done = CliRunner().invoke(sim, "fuzz watches --bug progress_requests_are_ignored")
+    steps = [line.partition(": ")[2] for line in done.output.splitlines() if " step " in line]
+    assert (done.exit_code, steps) == (1, ["create", "request progress"])
+    command = done.output.partition("shrunk to 2: trine sim ")[2].splitlines()[0]
+    again = CliRunner().invoke(sim, f"{command} --html {tmp_path / 'run.html'}")
+    assert done.output in again.output
+    page = (tmp_path / "run.html").read_text()
+    assert "✖ answers to a progress request: found 0, expected 1" in page
+    assert CliRunner().invoke(sim, command.partition(" --bug")[0]).exit_code == 0
+
+
+def test_any_exception_of_the_product_is_a_failure_with_its_place():
+    class UnheardOfError(Exception):
+        pass
+
+    def failing(*_):
+        raise UnheardOfError("no")
+
+    with swapped(machine, "add_lease", failing):
+        broken = fuzz("leases", 0).broken
+    assert re.fullmatch(r"UnheardOfError\('no'\) in core/apply/machine.py:\d+ _grant", broken)
+
+
+def test_steps_that_are_not_numbers_are_refused():
+    done = CliRunner().invoke(sim, "fuzz leases --steps 3-5")
+    said = "trine sim fuzz: --steps takes numbers with commas between them, not '3-5'\n"
+    assert (done.exit_code, done.output) == (2, said)
 
 
 def test_clean_seeds_are_reported():
