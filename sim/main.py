@@ -1,4 +1,4 @@
-"""The command `trine sim`: run, fuzz, search, replay, shrink, check, bugs, detect, diff.
+"""The command `trine sim`: run, merge, fuzz, search, replay, shrink, check, bugs, detect, diff.
 
 It holds options, messages and exit codes. Each command imports its modules when it runs, so that
 `--help` stays fast. Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or an error of the
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, NoReturn, TypeVar
 import click
 
 if TYPE_CHECKING:
-    from sim.batches.runner import Batch
+    from sim.batches.runner import Batch, Report
     from sim.histories.ops import Json
     from sim.plans.plan import Plan
 
@@ -101,6 +101,15 @@ def sim() -> None:
               help="Derive half of the plans from runs that reached something rare.")  # fmt: skip
 @click.option("--resume", type=click.Path(dir_okay=False),
               help="Record finished seeds in this file, and skip those that it has.")  # fmt: skip
+@click.option("--fuzz", "fuzz_percent", type=click.IntRange(0, 95), metavar="PERCENT",
+              help="The fuzzers' share of the CPU time.  [default: 65; 90 with --changed; "
+                   "0 with --workload, --scenario or --bug]")  # fmt: skip
+@click.option("--changed", is_flag=False, flag_value="HEAD", metavar="[COMMIT]",
+              help="Of the fuzzers, run those of the files that differ from this commit, "
+                   "or from HEAD.")  # fmt: skip
+@click.option("--shard", default="0/1", metavar="I/N",
+              help="Run part I of N of the seeds; I counts from 0. `trine sim merge` joins "
+                   "the files of --resume.")  # fmt: skip
 def run(
     seeds: int | None,
     start: int,
@@ -119,12 +128,23 @@ def run(
     guided: bool = False,
     resume: str | None = None,
     scenario: str = "",
+    fuzz_percent: int | None = None,
+    changed: str | None = None,
+    shard: str = "0/1",
 ) -> None:
-    """Run seeds, and check what clients saw."""
+    """Run seeds: for each a round of fuzzers, and a cluster under faults."""
+    from sim.batches.rounds import CHANGED_PERCENT, PERCENT
     from sim.batches.runner import Batch
+    from sim.batches.shards import shard_of
     from sim.runs.marks import expected
 
+    try:
+        own_shard = shard_of(shard)
+    except ValueError as error:
+        _refuse("run", f"--shard {error}")
     overrides = _overrides(workload, bug, members, engine, scenario)
+    fuzzers = () if changed is None else _fuzzers_of_changes(changed)
+    usual_percent = CHANGED_PERCENT if fuzzers else 0 if workload or scenario or bug else PERCENT
     unbounded = seeds is None and (until_bug or minutes is not None)
     batch = Batch(
         start=start,
@@ -137,15 +157,32 @@ def run(
         again_percent=unseed,
         out=out,
         commit=_commit(),
-        marks=expected(tier or 2, engine or ""),
+        marks=expected(tier or 2, engine or "raft"),
         keep_outcomes=html is not None,
         is_guided=guided,
+        fuzz_percent=usual_percent if fuzz_percent is None else fuzz_percent,
+        fuzzers=fuzzers,
+        shard=own_shard,
     )
     _run_batch(batch, jobs or _cores(), resume, html)
 
 
+def _fuzzers_of_changes(commit: str) -> tuple[str, ...]:
+    """Return the fuzzers of the files that differ from a commit, and name them."""
+    from sim.batches.commits import CheckoutError, changed_files
+    from sim.batches.rounds import fuzzers_of
+
+    try:
+        fuzzers = fuzzers_of(changed_files(commit))
+    except CheckoutError as error:
+        _refuse("run", f"--changed {error}")
+    words = ", ".join(fuzzers) or "none, so the usual batch runs"
+    click.echo(f"fuzzers of the files that differ from {commit}: {words}", err=True)
+    return fuzzers
+
+
 def _run_batch(batch: Batch, jobs: int, resume: str | None, html: str | None) -> NoReturn:
-    from sim.batches.batch_file import BatchFileError, batch_file
+    from sim.batches.batch_file import BatchFileError, Extent, batch_file
     from sim.batches.pool import Pool
     from sim.batches.progress import Progress
     from sim.batches.runner import Runner, report_words
@@ -158,12 +195,19 @@ def _run_batch(batch: Batch, jobs: int, resume: str | None, html: str | None) ->
                 runner.resume(file, click.echo)
             except BatchFileError as error:
                 _refuse("run", str(error))
+            file.begin(Extent(batch.seeds, batch.out, batch.marks))
             if done := runner.report.totals.done:
                 click.echo(f"resuming after the {done} seeds in {resume}", err=True)
         with Pool(jobs) as pool, Progress(runner.line) as progress:
             report = runner.run(pool, progress)
-    elapsed_s = runner.elapsed_s
-    click.echo(report_words(batch, report, elapsed_s=elapsed_s))
+    click.echo(report_words(batch, report, elapsed_s=runner.elapsed_s))
+    _draw_batch("run", batch, report, runner.elapsed_s, html)
+    sys.exit(report.worth)
+
+
+def _draw_batch(
+    command: str, batch: Batch, report: Report, elapsed_s: float, html: str | None
+) -> None:
     if html is not None:
         from sim.report.batch import batch_page
 
@@ -171,9 +215,34 @@ def _run_batch(batch: Batch, jobs: int, resume: str | None, html: str | None) ->
         words += [f"planted: {bug}"] if (bug := batch.overrides.get("bug")) else []
         words += [f"commit {batch.commit}"] if batch.commit else []
         page = batch_page(report.outcomes, batch.marks, title=", ".join(words), elapsed_s=elapsed_s)
-        Path(html).write_text(page, encoding="utf-8")
+        try:
+            Path(html).write_text(page, encoding="utf-8")
+        except OSError as error:
+            _refuse(command, f"cannot write {html}: {error.strerror}")
         click.echo(f"report: {html}")
-    sys.exit(report.worth)
+
+
+@sim.command()
+@click.argument("files", nargs=-1, required=True, metavar="FILE...")
+@click.option("--html", type=click.Path(dir_okay=False), help="Write an HTML report of all runs.")
+def merge(files: tuple[str, ...], html: str | None) -> None:
+    """Give one report for the shards of a batch.
+
+    The files are those of `trine sim run --shard I/N --resume FILE`. Missing shards and seeds are
+    named, and the exit code is then 2.
+    """
+    from sim.batches import merging
+    from sim.batches.batch_file import BatchFileError
+    from sim.batches.runner import report_words
+
+    try:
+        merged = merging.merge(files, click.echo, keep_outcomes=html is not None)
+    except BatchFileError as error:
+        _refuse("merge", str(error))
+    batch, report, elapsed_s, missing = merged
+    click.echo(report_words(batch, report, elapsed_s=elapsed_s, missing=missing))
+    _draw_batch("merge", batch, report, elapsed_s, html)
+    sys.exit(max(report.worth, EXIT_HARNESS if missing else 0))
 
 
 @sim.command()

@@ -31,6 +31,13 @@ def head() -> str:
     return commit_of(str(ROOT))[:7]
 
 
+def changed_files(base: str, root: Path = ROOT) -> list[str]:
+    """Return the files that differ from a commit, committed or not, and those that Git lacks."""
+    changed = _git(root, base, "diff", "--name-only", "-z", "--end-of-options", base, "--")
+    new = _git(root, base, "ls-files", "--others", "--exclude-standard", "-z")
+    return sorted(filter(None, os.fsdecode(changed + new).split("\0")))
+
+
 def traces_of(plan: Plan, commit_a: str, commit_b: str, *, tier: int) -> str:
     """Run a plan on both commits.
 
@@ -75,15 +82,20 @@ def _trace_on(commit: str, task: Task, folder: Path) -> list[str]:
 
 def unpack(commit: str, folder: Path, root: Path = ROOT) -> None:
     """Write the files of a commit into a folder."""
-    done = subprocess.run(
-        ("git", "-C", str(root), "archive", "--format=tar", commit),
-        capture_output=True,
-        check=False,
-    )
-    if done.returncode:
-        words = done.stderr.decode("utf-8", "replace").strip().splitlines()
-        raise CheckoutError(f"{commit}: {words[0] if words else 'git archive failed'}")
-    with tarfile.open(fileobj=BytesIO(done.stdout)) as archive:
+    packed = _git(root, commit, "archive", "--format=tar", commit)
+    with tarfile.open(fileobj=BytesIO(packed)) as archive:
         # Python has the filter from 3.11.4 on.
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(folder)
+
+
+def _git(root: Path, commit: str, *words: str) -> bytes:
+    """Return the output of a command of Git about a commit. Raises CheckoutError."""
+    try:
+        done = subprocess.run(("git", "-C", str(root), *words), capture_output=True, check=False)
+    except OSError as error:
+        raise CheckoutError(f"{commit}: cannot run git: {error.strerror}") from error
+    if done.returncode:
+        lines = done.stderr.decode("utf-8", "replace").strip().splitlines()
+        raise CheckoutError(f"{commit}: {lines[0] if lines else f'git {words[0]} failed'}")
+    return done.stdout

@@ -12,6 +12,7 @@ from server.cli.output import table
 from sim.batches.guide import Guide
 from sim.batches.pool import Pool
 from sim.batches.progress import Progress
+from sim.batches.rounds import PERCENT, round_of
 from sim.batches.task import Outcome, Task
 from sim.generation.variety import tier_of
 from sim.planted.bug import Bug
@@ -30,6 +31,8 @@ class Search:
     is_found: bool = False
     died: str = ""
     under_way: Task | None = None
+    has_fuzzed: bool = False
+    """Whether the next seed's round of fuzzers has run."""
 
     @property
     def is_over(self) -> bool:
@@ -38,7 +41,13 @@ class Search:
 
     def task(self, number: int) -> Task:
         """Begin the next run."""
-        seed, bug = self.start + self.tried, self.bug
+        self.tried += not self.has_fuzzed
+        seed, bug = self.start + self.tried - 1, self.bug
+        if not self.has_fuzzed:
+            self.under_way = Task(
+                number, seed, hidden_bug=bug.name, fuzzers=round_of(seed, PERCENT)
+            )
+            return self.under_way
         # A scenario runs in the tier that the default batch gives it.
         tier = tier_of(seed, {}) if "scenario" in bug.options else bug.tier
         task = Task(number, seed, tier=tier, hidden_bug=bug.name)
@@ -49,11 +58,11 @@ class Search:
         """Record the result of that run."""
         task, self.under_way = self.under_way, None
         assert task is not None, "an outcome without a task"
-        self.tried += 1
+        self.has_fuzzed = bool(task.fuzzers)
         self.spent_ms += max(1, outcome.took_ms)
         self.died = outcome.died
         self.is_found = bool(outcome.found) and self.spent_ms <= self.budget_ms
-        if self.guide is not None:
+        if self.guide is not None and not task.fuzzers:
             self.guide.take(task, outcome)
 
 

@@ -38,7 +38,7 @@ class TimeLimits:
     floor_s: float = 30.0
     first_s: float = 120.0
     """The limit before there is a median."""
-    tasks_each: int = 50
+    tasks_each: int = 100
     """A worker is replaced after this number of tasks."""
 
 
@@ -167,11 +167,8 @@ class Pool:
             if worker.task is not None and self._is_overdue(worker, now - worker.began):
                 task = worker.task
                 self._bury(worker)
-                yield Outcome(
-                    task.number,
-                    task.seed,
-                    died=f"no end after {now - worker.began:.0f} s: the worker was killed",
-                )
+                why = f"no end after {now - worker.began:.0f} s: the worker was killed"
+                yield _without_result(task, why)
 
     def _is_overdue(self, worker: _Worker, took_s: float) -> bool:
         if took_s <= self._limit_s:
@@ -197,7 +194,7 @@ class Pool:
         if task is None:
             return None
         how = f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"
-        return Outcome(task.number, task.seed, died=f"the worker ended with {how}\n{words}".strip())
+        return _without_result(task, f"the worker ended with {how}\n{words}".strip())
 
     def _bury(self, worker: _Worker) -> None:
         process = worker.process
@@ -215,6 +212,10 @@ class Pool:
             process.stdin.close()
         worker.words.close()
         self._workers.remove(worker)
+
+
+def _without_result(task: Task, why: str) -> Outcome:
+    return Outcome(task.number, task.seed, died=why, fuzzers=task.fuzzers)
 
 
 def _cpu_s(pid: int) -> float:

@@ -33,6 +33,10 @@ class Totals:
     marks_all: int = 0
     worst: str = "none"
     failed: int = 0
+    fuzzer_runs: int = 0
+    fuzzers_ms: int = 0
+    """CPU time of the fuzzers."""
+    clusters_ms: int = 0
 
 
 def count(number: int) -> str:
@@ -63,10 +67,11 @@ def progress_line(totals: Totals, *, elapsed_s: float, limit_s: float = 0.0) -> 
     left = f"{span(elapsed_s / part - elapsed_s)}" if part and totals.done else "?"
     seeds = f"{totals.done}/{totals.wanted}" if totals.wanted else f"{totals.done}"
     calls = max(1, totals.calls)
+    fuzzed = f"fuzzer runs {count(totals.fuzzer_runs)}  " if totals.fuzzer_runs else ""
     return (
         f"seeds {seeds}  {part:.0%}  {rate:.1f}/s  sim {span(totals.simulated_ms / 1000)}  "
         f"ops {count(totals.calls)} ({100 * totals.oks // calls}% ok "
-        f"{100 * totals.infos // calls}% info)  faults {count(totals.faults)}  "
+        f"{100 * totals.infos // calls}% info)  faults {count(totals.faults)}  {fuzzed}"
         f"marks {totals.marks_hit}/{totals.marks_all}  worst: {totals.worst}   ETA {left}"
     )
 

@@ -1,6 +1,9 @@
 """A batch of seeds: which to run, when to stop, and the report.
 
-By default one seed in twenty is run again in another process with a different PYTHONHASHSEED. Both
+Each seed gives two tasks: a round of fuzzers (`sim.batches.rounds`), then a cluster run. What runs,
+and the summary, depend on the seeds alone and not on the order in which workers finish.
+
+By default one cluster run in twenty is repeated in a process with a different PYTHONHASHSEED. Both
 digests must be equal; otherwise failures could not be reproduced.
 
 One fault fails many seeds, in several forms. Only the first is printed: a later seed counts as the
@@ -9,19 +12,22 @@ same failure if its first verdict is of a class that such a seed had. Every plan
 
 import re
 import time
-from collections import Counter
-from collections.abc import Callable, Mapping
+from collections import Counter, deque
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import IntEnum
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Final, NamedTuple
 
 from attrs import define, evolve, field, frozen
 
 from sim.batches.batch_file import BatchFile
+from sim.batches.findings import headline
 from sim.batches.guide import Guide
 from sim.batches.pool import Pool
 from sim.batches.progress import Progress, Totals, count, progress_line
+from sim.batches.rounds import round_of, runs_of
+from sim.batches.shards import Shard
 from sim.batches.task import Found, Outcome, Task
 from sim.batches.trial import keep_plan
 from sim.generation.variety import tier_of
@@ -64,13 +70,37 @@ class Batch:
     """Whether the report keeps all outcomes, for an HTML page."""
     is_guided: bool = False
     """Whether earlier runs steer later ones: `sim.batches.guide`."""
+    fuzz_percent: int = 0
+    """The fuzzers' share of the CPU time."""
+    fuzzers: tuple[str, ...] = ()
+    """The only fuzzers to run; empty: all."""
+    shard: Shard = field(factory=Shard)
 
     def parameters(self) -> dict[str, object]:
         """Return what must stay the same when the batch resumes."""
         return {
             "commit": self.commit, "--start": self.start, "--tier": self.tier,
             "options": dict(self.overrides), "--no": self.off, "--guided": self.is_guided,
+            "--fuzz": self.fuzz_percent, "--changed": self.fuzzers, "--shard": str(self.shard),
         }  # fmt: skip
+
+    def round_of(self, number: int) -> dict[str, int]:
+        """Return how often each fuzzer runs for the seed with this number in the batch."""
+        return round_of(self.start + number, self.fuzz_percent, self.fuzzers)
+
+    def tasks_of(self, number: int) -> list[Task]:
+        """Return the tasks of the seed with this number in the batch, in order."""
+        seed = self.start + number
+        cluster = Task(
+            number, seed, self.tier_of(seed), self.overrides, self.off, hash_seed=HASH_SEED,
+            keep=self.out,
+        )  # fmt: skip
+        fuzzers = self.round_of(number)
+        return [evolve(cluster, fuzzers=fuzzers), cluster] if fuzzers else [cluster]
+
+    def repeats(self, number: int) -> bool:
+        """Whether the cluster run with this number is repeated in another process."""
+        return (number + 1) * self.again_percent // 100 > number * self.again_percent // 100
 
     def tier_of(self, seed: int) -> int:
         """Return the tier in which a seed runs."""
@@ -90,6 +120,14 @@ class Failure:
     forms: Counter[str] = field(factory=Counter[str])
 
 
+class _Failed(NamedTuple):
+    """A task with verdicts. Tuples compare in the order of the batch."""
+
+    seed: int
+    is_cluster: bool
+    forms: tuple[str, ...]
+
+
 @define
 class Report:
     """The results of a batch."""
@@ -107,6 +145,38 @@ class Report:
     outcomes: list[Outcome] = field(factory=list[Outcome])
     """All outcomes, if an HTML page is requested."""
     failures: list[Failure] = field(factory=list[Failure])
+    _failed: list[_Failed] = field(factory=list[_Failed], init=False)
+
+    def add_failure(self, outcome: Outcome) -> bool:
+        """Count an outcome with verdicts. Returns whether it is the first of its failure."""
+        for klass in dict.fromkeys(found.klass for found in outcome.found):
+            self.classes[klass] += 1
+            self.first[klass] = min(outcome.seed, self.first.get(klass, outcome.seed))
+        forms = tuple(dict.fromkeys(map(_form, outcome.found)))
+        self._failed.append(_Failed(outcome.seed, not outcome.is_round, forms))
+        return self._group(self._failed[-1])
+
+    def put_in_order(self) -> None:
+        """Make the report the one that a single worker would have given."""
+        self.died.sort()
+        self.differed.sort()
+        self.outcomes = _one_for_each_seed(self.outcomes)
+        self.failures = []
+        for failed in sorted(self._failed):
+            self._group(failed)
+
+    def _group(self, failed: _Failed) -> bool:
+        failure = next((each for each in self.failures if failed.forms[0] in each.forms), None)
+        if failure is None:
+            self.failures.append(failure := Failure())
+        failure.seeds.append(failed.seed)
+        failure.forms.update(failed.forms)
+        return len(failure.seeds) == 1
+
+    @property
+    def has_plans(self) -> bool:
+        """Whether a cluster run failed, so that its plan was saved."""
+        return any(failed.is_cluster for failed in self._failed)
 
     @property
     def worth(self) -> Worth:
@@ -121,22 +191,32 @@ class Report:
 class Runner:
     """A running batch."""
 
-    def __init__(self, batch: Batch, now: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        batch: Batch,
+        now: Callable[[], float] = time.monotonic,
+        explain: Callable[[Task], str] | None = None,
+    ) -> None:
+        """`explain` says where two runs of a task differ; by default it runs both again."""
         self.batch = batch
-        self.report = Report(Totals(wanted=batch.seeds, marks_all=len(batch.marks)))
+        whole, rest = divmod(batch.seeds, batch.shard.total)
+        wanted = whole + sum(map(batch.shard.has, range(batch.seeds - rest, batch.seeds)))
+        self.report = Report(Totals(wanted=wanted, marks_all=len(batch.marks)))
+        self._explain = explain or first_difference
         self._now = now
         self._began = now()
         self._next = 0
+        self._due: deque[Task] = deque()
+        """The tasks of the newest seed that no worker has yet."""
         self._again: list[Task] = []
-        self._again_owed = 0.0
         self._draining = False
         self._digests: dict[int, str] = {}
         self._stopping = False
         self._guide = Guide() if batch.is_guided else None
         self._steered: dict[int, Task] = {}
         """The tasks of guided seeds, by seed."""
-        self._resumed: set[int] = set()
-        """Numbers of the tasks that were finished before a stop."""
+        self._resumed: set[tuple[int, bool]] = set()
+        """The tasks that were finished before a stop: number, and whether it is a round."""
         self._file: BatchFile | None = None
 
     @property
@@ -151,15 +231,23 @@ class Runner:
         """
         for elapsed_s, task, outcome in file.finished():
             self._began = self._now() - elapsed_s
-            if outcome.died or (outcome.number < 0 and outcome.seed not in self._digests):
-                continue
-            self._resumed.add(outcome.number)
-            if task.origin is not None:
-                self._steered[task.seed] = task
-            if text := self.take(outcome):
-                say(text)
+            if not outcome.died:
+                self.take_recorded([(task, outcome)], say)
         self._again = [task for task in self._again if task.seed in self._digests]
         self._file = file
+
+    def take_recorded(
+        self, runs: Iterable[tuple[Task, Outcome]], say: Callable[[str], None]
+    ) -> None:
+        """Count runs from a file, and print their failures."""
+        for task, outcome in runs:
+            if outcome.number < 0 and outcome.seed not in self._digests:
+                continue
+            self._resumed.add((outcome.number, outcome.is_round))
+            if task.origin is not None and not outcome.is_round:
+                self._steered[task.seed] = evolve(task, keep="")
+            if text := self.take(outcome):
+                say(text)
 
     def run(self, pool: Pool, progress: Progress) -> Report:
         """Run the batch, and print failures as they occur."""
@@ -171,6 +259,7 @@ class Runner:
                 if text:
                     progress.say(text)
             progress.show()
+        self.report.put_in_order()
         return self.report
 
     def line(self) -> str:
@@ -185,28 +274,21 @@ class Runner:
         """Return the next task for a free worker; None if there is none now."""
         if self._stopping:
             return None
-        while self._next in self._resumed:
+        while not self._due and not self._is_over():
+            if self.batch.shard.has(self._next):
+                tasks = self.batch.tasks_of(self._next)
+                self._due += (t for t in tasks if (t.number, bool(t.fuzzers)) not in self._resumed)
             self._next += 1
-        ended = self._is_over()
-        if self._again and (ended or self._draining or len(self._again) >= AGAIN_TOGETHER):
+        if self._again and (not self._due or self._draining or len(self._again) >= AGAIN_TOGETHER):
             task = self._again.pop()
             self._draining = bool(self._again)
             return task
-        if ended:
+        if not self._due:
             return None
-        batch = self.batch
-        number = self._next
-        self._next += 1
-        task = Task(
-            number,
-            batch.start + number,
-            tier=batch.tier_of(batch.start + number),
-            overrides=batch.overrides,
-            off=batch.off,
-            hash_seed=HASH_SEED,
-            keep=batch.out,
-        )
-        if self._guide is not None and (task := self._guide.steer(task)).origin is not None:
+        task = self._due.popleft()
+        if self._guide is None or task.fuzzers:
+            return task
+        if (task := self._guide.steer(task)).origin is not None:
             self._steered[task.seed] = task
         return task
 
@@ -215,54 +297,49 @@ class Runner:
         if outcome.number < 0:
             return self._compare(outcome)
         report, totals = self.report, self.report.totals
-        totals.done += 1
         if self.batch.keep_outcomes:
             report.outcomes.append(evolve(outcome, tail=()))
-        totals.calls += outcome.calls
-        totals.oks += outcome.oks
-        totals.infos += outcome.infos
-        totals.faults += outcome.faults
-        totals.simulated_ms += outcome.simulated_ms
-        report.marks.update(outcome.marks)
-        totals.marks_hit = sum(bool(report.marks[name]) for name in self.batch.marks)
-        report.slowest = sorted([*report.slowest, (outcome.took_ms, outcome.seed)])[-SLOWEST:]
-        if self._guide is not None:
-            self._guide.take(self._task(outcome.seed), outcome)
+        if outcome.is_round:
+            totals.fuzzer_runs += sum(outcome.fuzzers.values())
+            totals.fuzzers_ms += outcome.took_ms
+        else:
+            self._count_cluster_run(outcome)
         if outcome.died:
-            if outcome.seed in self._steered and self.batch.out:
-                outcome = evolve(outcome, kept=keep_plan(self._steered[outcome.seed]))
+            steered = None if outcome.is_round else self._steered.get(outcome.seed)
+            if steered is not None and steered.keep:
+                outcome = evolve(outcome, kept=keep_plan(steered))
             report.died.append(outcome.seed)
             totals.worst = "harness"
             return (
                 f"DIED seed {outcome.seed}  {outcome.died}\n  {replay_words(self.batch, outcome)}"
             )
-        self._again_owed += self.batch.again_percent / 100
-        if self._again_owed >= 1 and outcome.digest:
-            self._again_owed -= 1
-            self._digests[outcome.seed] = outcome.digest
-            self._again.append(
-                evolve(self._task(outcome.seed), number=-1, hash_seed=OTHER_HASH_SEED, keep="")
-            )
         if not outcome.found:
             return ""
         totals.failed += 1
         totals.worst = outcome.found[0].klass
-        for klass in dict.fromkeys(found.klass for found in outcome.found):
-            report.classes[klass] += 1
-            report.first.setdefault(klass, outcome.seed)
         if self.batch.until_bug:
             self._stopping = True
-        return failure_words(self.batch, outcome) if self._is_new_failure(outcome) else ""
+        return failure_words(self.batch, outcome) if report.add_failure(outcome) else ""
 
-    def _is_new_failure(self, outcome: Outcome) -> bool:
-        """Count a seed for its failure. Returns whether it is the first."""
-        forms, failures = list(dict.fromkeys(map(_form, outcome.found))), self.report.failures
-        failure = next((each for each in failures if forms[0] in each.forms), None)
-        if failure is None:
-            failures.append(failure := Failure())
-        failure.seeds.append(outcome.seed)
-        failure.forms.update(forms)
-        return len(failure.seeds) == 1
+    def _count_cluster_run(self, outcome: Outcome) -> None:
+        report, totals = self.report, self.report.totals
+        totals.done += 1
+        totals.calls += outcome.calls
+        totals.oks += outcome.oks
+        totals.infos += outcome.infos
+        totals.faults += outcome.faults
+        totals.simulated_ms += outcome.simulated_ms
+        totals.clusters_ms += outcome.took_ms
+        report.marks.update(outcome.marks)
+        totals.marks_hit = sum(bool(report.marks[name]) for name in self.batch.marks)
+        report.slowest = sorted([*report.slowest, (outcome.took_ms, outcome.seed)])[-SLOWEST:]
+        if self._guide is not None:
+            self._guide.take(self._task(outcome.seed), outcome)
+        if outcome.digest and self.batch.repeats(outcome.number):
+            self._digests[outcome.seed] = outcome.digest
+            self._again.append(
+                evolve(self._task(outcome.seed), number=-1, hash_seed=OTHER_HASH_SEED, keep="")
+            )
 
     def _task(self, seed: int) -> Task:
         batch = self.batch
@@ -287,8 +364,17 @@ class Runner:
         if self.batch.until_bug:
             self._stopping = True
         return f"NONDETERMINISM seed {seed}: another process got a different digest\n" + (
-            first_difference(self._task(seed))
+            self._explain(self._task(seed))
         )
+
+
+def _one_for_each_seed(outcomes: Sequence[Outcome]) -> list[Outcome]:
+    """Return the cluster runs in order, each with what its seed's round has found."""
+    by_seed = {each.seed: each for each in outcomes if not each.is_round}
+    for each in (each for each in outcomes if each.is_round):
+        own = by_seed.get(each.seed, Outcome(each.number, each.seed))
+        by_seed[each.seed] = evolve(own, found=own.found + each.found, died=own.died or each.died)
+    return [by_seed[seed] for seed in sorted(by_seed)]
 
 
 def _form(found: Found) -> str:
@@ -342,7 +428,7 @@ def failure_words(batch: Batch, outcome: Outcome) -> str:
     lines: list[str] = []
     for position, found in enumerate(outcome.found[:3]):
         begin = f"FAIL seed {outcome.seed} " if not position else "  and "
-        lines.append(f"{begin}{found.klass} at {found.time_us / 1e6:.3f} s  {found.why}")
+        lines.append(f"{begin}{headline(found)}")
         lines.append(f"    guarantee: {found.words}")
         lines += (f"    {line}" for line in found.lines)
     if len(outcome.found) > 3:
@@ -353,12 +439,17 @@ def failure_words(batch: Batch, outcome: Outcome) -> str:
     if outcome.marks:
         marks = (f"{name} {times}" for name, times in sorted(outcome.marks.items()))
         lines.append(f"  marks: {', '.join(marks)}")
-    lines.append(f"  {replay_words(batch, outcome)}")
+    if not outcome.is_round:  # A fuzzer's verdict has its own command.
+        lines.append(f"  {replay_words(batch, outcome)}")
     return "\n".join(lines)
 
 
 def replay_words(batch: Batch, outcome: Outcome) -> str:
     """Return the line with the command that repeats the run."""
+    if outcome.is_round:
+        first = next(runs_of(outcome.seed, outcome.fuzzers))[1]
+        seeds = f"--start {first} --seeds {max(outcome.fuzzers.values())}"
+        return f"replay: trine sim fuzz {' '.join(outcome.fuzzers)} {seeds}"
     what = outcome.kept or str(outcome.seed)
     if not (batch.overrides or batch.off or batch.is_guided):
         what = str(outcome.seed)
@@ -370,15 +461,24 @@ def replay_words(batch: Batch, outcome: Outcome) -> str:
     return f"replay: trine sim replay {what}{tier}{commit}"
 
 
-def report_words(batch: Batch, report: Report, *, elapsed_s: float) -> str:
+def report_words(
+    batch: Batch, report: Report, *, elapsed_s: float, missing: Sequence[str] = ()
+) -> str:
     """Return the summary of a batch: failures, marks that were not reached, slow seeds."""
     totals = report.totals
     rate = totals.done / elapsed_s if elapsed_s > 0 else 0.0
+    shard = f", shard {batch.shard}" if batch.shard.total > 1 else ""
     lines = [
-        f"{totals.done} seeds from {batch.start}, {batch.tier_words}: {rate:.1f}/s, "
+        f"{totals.done} seeds from {batch.start}{shard}, {batch.tier_words}: {rate:.1f}/s, "
         f"{totals.simulated_ms / 3_600_000:.1f} h simulated, {count(totals.calls)} operations, "
         f"{count(totals.faults)} faults, {report.compared} run again in another process"
     ]
+    if totals.fuzzer_runs:
+        cpu_ms = max(1, totals.fuzzers_ms + totals.clusters_ms)
+        lines.append(
+            f"  fuzzers: {count(totals.fuzzer_runs)} runs, "
+            f"{100 * totals.fuzzers_ms // cpu_ms} % of {cpu_ms / 1000:.0f} CPU seconds"
+        )
     for failure in report.failures:
         cause, *others = failure.forms
         lines.append(f"  {cause}: {len(failure.seeds)} seeds, the first {failure.seeds[0]}")
@@ -396,9 +496,10 @@ def report_words(batch: Batch, report: Report, *, elapsed_s: float) -> str:
     slow = ", ".join(f"{seed} ({took} ms)" for took, seed in reversed(report.slowest))
     if slow:
         lines.append(f"  slowest seeds: {slow}")
-    if totals.failed and batch.out:
+    if report.has_plans and batch.out:
         lines.append(f"  plans and histories of failures: {batch.out}/")
-    lines.append(
-        "clean" if report.worth == Worth.CLEAN else f"not clean: {report.worth.name.lower()}"
-    )
+    lines += (f"  {line}" for line in missing)
+    flaws = [report.worth.name.lower()] * (report.worth != Worth.CLEAN)
+    flaws += ["incomplete"] * bool(missing)
+    lines.append(f"not clean: {', '.join(flaws)}" if flaws else "clean")
     return "\n".join(lines)

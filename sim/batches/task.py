@@ -5,7 +5,8 @@ An invalid line raises ValueError.
 
 import json
 from collections.abc import Mapping
-from typing import cast
+from types import UnionType
+from typing import cast, get_args, get_origin
 
 from attrs import asdict, field, fields_dict, frozen
 
@@ -38,11 +39,15 @@ class Task:
     """For a guided run: times in ms, each with the seed that draws the faults from then on."""
     hidden_bug: str = ""
     """A planted bug to enable after the plan was drawn."""
+    fuzzers: Mapping[str, int] = field(factory=dict[str, int])
+    """For the seed's round of fuzzers, in place of a plan: how often each one runs."""
+    reseeded: int = 0
+    """Added to the seed of a directed plan: the same items then meet other timing."""
 
     def line(self) -> str:
         """Return the task as one line."""
         # Workers of older commits refuse the fields that they do not know.
-        values = asdict(self, filter=lambda each, value: bool(value != each.default))
+        values = asdict(self, filter=lambda each, value: value not in (each.default, {}))
         return json.dumps(values, separators=(",", ":"))
 
 
@@ -81,6 +86,13 @@ class Outcome:
     died: str = ""
     states: Mapping[str, int] = field(factory=dict[str, int])
     """When a member was first in each state, in ms, while faults could still begin."""
+    fuzzers: Mapping[str, int] = field(factory=dict[str, int])
+    """Those of its task."""
+
+    @property
+    def is_round(self) -> bool:
+        """Whether fuzzers ran, and no cluster."""
+        return bool(self.fuzzers)
 
     def line(self) -> str:
         """Return the outcome as one line."""
@@ -105,6 +117,22 @@ def outcome_of(line: str | bytes) -> Outcome:
     return Outcome(**values)  # type: ignore[arg-type]  # our own line, read back
 
 
+def is_of_type(value: object, kind: object) -> bool:
+    """Whether a value of JSON fits a type of this module's fields. Lists stand for tuples."""
+    origin, parts = get_origin(kind), get_args(kind)
+    if origin is UnionType:
+        return any(is_of_type(value, part) for part in parts)
+    if origin is tuple:
+        items = cast(list[object], value)
+        return type(value) is list and all(is_of_type(each, parts[0]) for each in items)
+    if origin is Mapping:
+        values = cast(dict[str, object], value)
+        return type(value) is dict and (
+            parts[1] is not int or all(type(each) is int for each in values.values())
+        )
+    return _has_fields(value, Found) if kind is Found else type(value) is kind
+
+
 def _found(values: dict[str, object]) -> Found:
     values["lines"] = tuple(cast(list[str], values.get("lines", ())))
     return Found(**values)  # type: ignore[arg-type]  # our own line, read back
@@ -112,6 +140,14 @@ def _found(values: dict[str, object]) -> Found:
 
 def _object(line: str | bytes, kind: type) -> dict[str, object]:
     value: object = json.loads(line)
-    if not isinstance(value, dict) or set(cast(dict[str, object], value)) - set(fields_dict(kind)):
+    if not _has_fields(value, kind):
         raise ValueError(f"not a valid {kind.__name__.lower()}: {line!r:.200}")
     return cast(dict[str, object], value)
+
+
+def _has_fields(value: object, kind: type) -> bool:
+    fields = fields_dict(kind)
+    return isinstance(value, dict) and all(
+        name in fields and is_of_type(each, fields[name].type)
+        for name, each in cast(dict[str, object], value).items()
+    )

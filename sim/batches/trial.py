@@ -14,15 +14,17 @@ from attrs import evolve, frozen
 
 from net.native.twins import chosen
 from sim.batches.findings import broken, diverged, fuzzer_failed, tail_before
+from sim.batches.rounds import runs_of
 from sim.batches.task import Found, Outcome, Task
 from sim.check import check
 from sim.check.verdict import Verdict
 from sim.fuzzers.catalogue import fuzz
+from sim.fuzzers.shrinking import shrunk
 from sim.generation.encryption import with_encryption
 from sim.generation.forks import alike, forked
 from sim.generation.generate import make_plan
 from sim.generation.plan_file import read_plan, write_plan
-from sim.generation.variety import varied, with_drawn_scenario, with_extras, with_fuzzers
+from sim.generation.variety import varied, with_drawn_scenario, with_extras
 from sim.histories.history import Fault, History
 from sim.histories.history_file import write_history
 from sim.histories.ops import Failed, Json, Unknown
@@ -31,6 +33,9 @@ from sim.planted import BUGS, planted
 from sim.runs.marks import marks_of
 from sim.runs.run import Run, run
 from sim.runs.small_limits import as_long_packs
+
+_SHRINKING_RUNS = 80
+"""For the first failure of a round: it must end within the time limit of a task."""
 
 
 @frozen
@@ -61,7 +66,7 @@ def batch_plan(
     """Return the plan for a seed as batches draw it: mostly on Raft, seldom with a large store."""
     drawn = with_drawn_scenario(seed, overrides, tier=tier)
     if not drawn.get("scenario"):
-        drawn = with_extras(seed, varied(seed, with_fuzzers(seed, drawn, tier=tier)), tier=tier)
+        drawn = with_extras(seed, varied(seed, drawn), tier=tier)
     plan = plan_of(seed, drawn, off=off, tier=tier)
     return with_encryption(plan, overrides) if tier == 2 else plan
 
@@ -130,7 +135,8 @@ def plan_for(task: Task) -> Plan:
     if task.plan_file:
         return read_plan(Path(task.plan_file))
     if task.directed:
-        return directed_plan(str(task.overrides["bug"]))
+        plan = directed_plan(str(task.overrides["bug"]))
+        return evolve(plan, seed=plan.seed + task.reseeded)
     options_seed, items_seed = task.origin or (task.seed, task.seed)
     plan = batch_plan(options_seed, task.overrides, tier=task.tier)
     if items_seed != options_seed:
@@ -152,6 +158,8 @@ def directed_plan(name: str) -> Plan:
 
 def perform(task: Task) -> Outcome:
     """Perform a task. A failing run is repeated with a trace, and saved if the task asks for it."""
+    if task.fuzzers:
+        return _perform_round(task)
     began = time.process_time()
     plan = plan_for(task)
     trial = attempt(plan, tier=task.tier, trace=bool(task.trace_file))
@@ -185,6 +193,23 @@ def perform(task: Task) -> Outcome:
         tail=tail,
         kept=kept,
         states={name: at_ms for name, at_ms in states.items() if at_ms < plan.options.duration_ms},
+    )
+
+
+def _perform_round(task: Task) -> Outcome:
+    """Run the fuzzers of a round, each until its first failure."""
+    began = time.process_time()
+    bug = task.hidden_bug or str(task.overrides.get("bug", ""))
+    found: dict[str, Found] = {}
+    with product_with(bug):
+        for name, seed in runs_of(task.seed, task.fuzzers):
+            if name not in found and (fuzzed := fuzz(name, seed)).broken:
+                if task.keep and not found:
+                    fuzzed = shrunk(fuzzed, _SHRINKING_RUNS)
+                found[name] = fuzzer_failed(name, seed, bug, fuzzed)
+    took_ms = int((time.process_time() - began) * 1000)
+    return Outcome(
+        task.number, task.seed, found=tuple(found.values()), took_ms=took_ms, fuzzers=task.fuzzers
     )
 
 

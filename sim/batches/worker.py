@@ -28,8 +28,9 @@ def serve(perform: Callable[[Task], Outcome], lines: IO[bytes], out: IO[bytes]) 
         outcome = perform(task_of(line))
         out.write(outcome.line().encode() + b"\n")
         out.flush()
-        # The garbage collector is off during runs, where it would take a fifth of the time.
-        gc.collect()
+        # The garbage collector is off during runs, where it would take a fifth of the time. So all
+        # that a run has left is in the youngest generation.
+        gc.collect(0)
 
 
 def serve_standard(perform: Callable[[Task], Outcome]) -> None:

@@ -1,11 +1,11 @@
 """Draws what the seeds of a batch vary beside a plan's own options: engine, size and extras.
 
-Three out of four plans run on Raft, as clusters do. In the others a model orders the log, or a
-member runs alone: they are quick, and a failure that only Raft plans show is one of its engine. One
-plan in forty has a store of some thousand keys. An option or planted bug that is given fixes both.
+Of twelve plans nine run on Trine's Raft, two with pysyncobj's decisions, and one on a member
+without peers. One plan in forty has a store of some thousand keys. An option or planted bug that
+is given fixes both.
 
-Most plans also get some extras (`sim.generation.extras`) and fuzzers, and half of them small
-slices. About every second seed has a scenario (`sim.generation.scenarios`) in place of these.
+Most plans also get some extras (`sim.generation.extras`), and half of them small slices. About
+every second seed has a scenario (`sim.generation.scenarios`) in place of these.
 """
 
 from collections.abc import Mapping
@@ -14,10 +14,10 @@ from typing import Final
 
 from sim.generation.scenarios import SCENARIOS
 from sim.histories.ops import Json
-from sim.plans.plan import RAFT_ENGINES
+from sim.plans.plan import FUZZERS, RAFT_ENGINES
 from sim.workloads import bulk
 
-_RAFT: Final = 3 / 4
+_ENGINES: Final = ("raft",) * 9 + ("pysyncobj",) * 2 + ("local",)
 _LARGE: Final = 1 / 40
 _LARGE_SHAPE: Final[Mapping[str, Json]] = {
     "workload": bulk.WORKLOAD.name,
@@ -35,12 +35,6 @@ _EXTRAS: Final = {"streams": 0.3, "regrant": 0.25, "edges": 0.3, "quota": 0.08, 
 """Share of the plans with each extra."""
 _COPIES: Final = 0.25
 """Share of tier 2's plans with the extra "copies". Tier 1 has no files to copy."""
-_FUZZERS: Final = {
-    "raft": 1.0, "keys": 0.5, "watches": 0.4, "requests": 0.5, "leases": 0.6, "members": 0.8,
-    "users": 0.3, "tables": 0.15, "hashes": 0.2, "compactor": 0.3, "journal": 0.25, "store": 0.25,
-    "follower": 0.8, "alone": 0.2, "peers": 0.6,
-}  # fmt: skip
-"""Share of tier 1's plans with each fuzzer. All plans of tier 2 have the two of files."""
 _SLICES: Final = (0, 0, 0, 2, 3, 8)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
 _TURNS: Final = (
@@ -78,13 +72,14 @@ def _scenario_of(seed: int, given: Mapping[str, Json]) -> str:
 def varied(seed: int, given: Mapping[str, Json]) -> dict[str, Json]:
     """Return the given options, with the engine and size that a batch draws for the seed."""
     chance = Random(f"{seed}/plan/variety")
-    is_raft, is_large = chance.random() < _RAFT, chance.random() < _LARGE
+    engine, is_large = _ENGINES[int(chance.random() * len(_ENGINES))], chance.random() < _LARGE
     drawn: dict[str, Json] = {}
     if "bug" not in given:
         if is_large and "workload" not in given:
             drawn.update(_LARGE_SHAPE)
-        if is_raft and "engine" not in given:
-            drawn["engine"] = "raft"
+        if engine == "local" and ({"engine", "members"} & {*drawn, *given}):
+            engine = "raft"
+        drawn.update({"engine": engine, "members": 1} if engine == "local" else {"engine": engine})
     return {**drawn, **given}
 
 
@@ -111,9 +106,12 @@ def with_extras(seed: int, given: Mapping[str, Json], *, tier: int = 1) -> dict[
 
 
 def with_fuzzers(seed: int, given: Mapping[str, Json], *, tier: int = 1) -> dict[str, Json]:
-    """Return the given options with the seed's fuzzers; without if they name a bug or workload."""
+    """Return the given options with fuzzers, for programs that run them with a plan.
+
+    Batches do not: they have rounds. Options that name a bug or a workload get none.
+    """
     if {"bug", "workload"} & given.keys():
         return dict(given)
     chance = Random(f"{seed}/plan/fuzzers")
-    drawn: list[Json] = [name for name, share in _FUZZERS.items() if chance.random() < share]
+    drawn: list[Json] = [name for name in FUZZERS if chance.random() < 0.5]
     return {"fuzzers": drawn if tier == 1 else ["journal", "store"], **given}

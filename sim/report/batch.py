@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from html import escape
 
-from sim.batches.task import Outcome
+from sim.batches.task import Found, Outcome
 from sim.histories.wording import shown_line
 from sim.report.page import POLICY, asset
 
@@ -15,6 +15,7 @@ BINS = 40
 """Columns of the heat map. Each is an equal part of the batch, in order."""
 SLOWEST = 15
 CLASSES_DRAWN = 30
+_FUZZ = "trine sim fuzz "
 _STRIP, _ROW, _LABEL = 900, 19, 300
 
 _DARK = """<script>
@@ -110,7 +111,7 @@ def _failures(rows: Sequence[Outcome], failing: Mapping[str, list[Outcome]]) -> 
             f"<tr><td><b>{escape(klass)}</b><br><span class='none'>{escape(words)}</span></td>"
             f'<td class="number">{len(failed):,}</td><td>{_bar(len(failed), most, "error")}</td>'
             f'<td class="number">{first.seed}</td><td class="number">{runs_to:,}</td>'
-            f"<td><code>{escape(_replay(first))}</code></td></tr>"
+            f"<td><code>{escape(_replay(first, found))}</code></td></tr>"
         )
     return (
         '<h2>Failures by class</h2><div class="scrolls"><table id="failures"><tr><th>class</th>'
@@ -252,5 +253,8 @@ def _axis(count: int, high: int, strip: int = _STRIP) -> str:
     )
 
 
-def _replay(outcome: Outcome) -> str:
+def _replay(outcome: Outcome, found: Found) -> str:
+    commands = [line[line.index(_FUZZ) :] for line in found.lines if _FUZZ in line]
+    if commands:
+        return commands[0]
     return f"trine sim replay {outcome.kept or outcome.seed} --html run.html"

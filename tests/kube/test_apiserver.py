@@ -10,6 +10,7 @@ import pytest
 from tests.kube.conftest import Start, World
 from tests.kube.store import Stored, contents
 from tests.kube.world import objects, wait_for
+from tests.support.sources import CHECKOUT
 
 pytestmark = pytest.mark.peer
 
@@ -223,3 +224,14 @@ def test_the_watch_cache_is_consistent_with_the_store(start_world: Start) -> Non
     print(f"\n{checks().total()} resources compared with their watch cache")
     assert set(checks()) == {"success"}
     assert world.server.is_running()
+
+
+def test_it_accepts_the_jobs_of_the_simulator(world: World) -> None:
+    manifest = str(CHECKOUT / ".ci/packaging/sim-job.yaml")
+    apply = ("apply", "-f", manifest, "--dry-run=server", "--validate=strict", "-o", "name")
+    assert [
+        world.kubectl(*apply, f"--selector=step={step}").split() for step in ("run", "merge")
+    ] == [
+        ["persistentvolumeclaim/trine-sim", "job.batch/trine-sim"],
+        ["job.batch/trine-sim-merge"],
+    ]

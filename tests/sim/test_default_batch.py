@@ -6,7 +6,7 @@ from tests.support.command import trine
 
 
 def test_a_batch_of_seeds_is_clean(tmp_path: Path) -> None:
-    told = trine("sim", "run", "--seeds=12", "-j1", f"--out={tmp_path}")
+    told = trine("sim", "run", "--seeds=7", "--fuzz=30", "-j1", f"--out={tmp_path}")
     assert told.code == 0, told.out + told.err
     lines = told.out.splitlines()
-    assert (lines[0].partition(":")[0], lines[-1]) == ("12 seeds from 0, both tiers", "clean")
+    assert (lines[0].partition(":")[0], lines[-1]) == ("7 seeds from 0, both tiers", "clean")

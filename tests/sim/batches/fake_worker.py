@@ -1,7 +1,7 @@
 """A worker process without a simulator, whose results depend on the seed alone.
 
 Seeds whose last digit is 7 fail, those with 9 end the process; seed 26 hangs, and seed 20 differs
-with PYTHONHASHSEED.
+with PYTHONHASHSEED. The round of fuzzers fails for seeds whose last digit is 3.
 """
 
 import os
@@ -16,6 +16,9 @@ from sim.batches.worker import serve_standard
 def perform(task: Task) -> Outcome:
     """Return a result that depends on the seed."""
     seed = task.seed
+    if task.fuzzers:
+        found = (Found("fuzzer", "fuzzer/keys", "keys are etcd's", "a key differs"),)
+        return Outcome(task.number, seed, found=found * (seed % 10 == 3), fuzzers=task.fuzzers)
     if seed == 26:
         time.sleep(3600)
     if seed % 10 == 9:

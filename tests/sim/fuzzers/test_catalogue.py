@@ -6,7 +6,6 @@ import pytest
 from click.testing import CliRunner
 
 from core.apply import machine
-from sim.batches.trial import batch_plan
 from sim.environment.swapping import swapped
 from sim.fuzzers.catalogue import fuzz
 from sim.generation.plan_file import options_of
@@ -23,15 +22,8 @@ def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
     assert runs[3].lines() == fuzz(name, 3).lines() != runs[4].lines()
 
 
-def test_each_fuzzer_is_drawn_and_has_a_planted_bug():
-    plans = [batch_plan(seed, {"operations": 1}) for seed in range(30)]
-    assert {name for plan in plans for name in plan.options.fuzzers} == set(FUZZERS)
+def test_each_fuzzer_has_a_planted_bug():
     assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
-
-
-def test_fuzzers_change_nothing_else_in_a_plan():
-    assert batch_plan(5, {}).items == batch_plan(5, {"fuzzers": []}).items
-    assert batch_plan(5, {"workload": "kube"}).options.fuzzers == ()
 
 
 def test_a_failed_seed_names_the_command_that_shows_all_its_steps():

@@ -17,7 +17,7 @@ def test_most_plans_run_on_raft_and_a_few_have_a_large_store() -> None:
     plans = [batch_plan(seed, {"operations": 1}) for seed in SEEDS]
     engines = Counter(plan.options.engine for plan in plans)
     assert 260 < engines["raft"] < 340
-    assert set(engines) == {"raft", "perfect", "local"}
+    assert set(engines) == {"raft", "pysyncobj", "local"}
     assert 4 <= sum(plan.options.workload == "bulk" for plan in plans) <= 20
 
 

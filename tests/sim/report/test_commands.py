@@ -39,7 +39,7 @@ def test_a_replay_tells_its_trace_with_a_column_a_member() -> None:
 def test_a_batch_draws_its_picture(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     command = ["sim", "run", "--seeds", "2", "-j", "1", "--unseed", "0", "--html", "batch.html"]
-    done = CliRunner().invoke(cli, command)
+    done = CliRunner().invoke(cli, [*command, "--fuzz", "10"])
     assert "report: batch.html" in done.output, done.output
     document = Document.of((tmp_path / "batch.html").read_text(encoding="utf-8"))
     assert document.one("h1").text.startswith("2 seeds from 0, both tiers")

@@ -1,0 +1,84 @@
+"""Schedules the fuzzers of a batch: each seed has a round of their runs, before its cluster run.
+
+A round depends on its seed and the batch's options, never on a clock. So `PARTS` has the usual
+cost of each fuzzer, and the summary of a batch shows the share of the time that they really took.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from fractions import Fraction
+from math import ceil
+from typing import Final, NamedTuple
+
+PERCENT: Final = 65
+"""The fuzzers' share of a batch's CPU time. They find five times as much a second as clusters."""
+CHANGED_PERCENT: Final = 90
+"""The same for the fuzzers of changed files."""
+_CLUSTER_MS: Final = 1_300
+"""Mean CPU time of a cluster run, on the machine on which the fuzzers' times were measured."""
+_STRIDE: Final = 10_007
+"""Seeds of a fuzzer that belong to one round. A prime: limits depend on remainders of a seed."""
+
+
+class Part(NamedTuple):
+    """What a batch knows of a fuzzer."""
+
+    weight: float
+    """Its share of the time, relative to the others."""
+    run_ms: int
+    """Mean CPU time of a run."""
+    paths: tuple[str, ...]
+    """The beginnings of the paths of the files that it is meant to check."""
+
+
+_NODE: Final = ("core/node", "core/model/", "core/events/", "core/apply/machine")
+
+PARTS: Final[Mapping[str, Part]] = {
+    "raft": Part(8, 180, ("net/raft/",)),
+    "follower": Part(2, 50, ("net/raft/",)),
+    "alone": Part(0.3, 10, ("net/raft/",)),
+    "keys": Part(6, 170, (*_NODE, "core/mvcc/", "core/apply/", "core/requests/", "net/native/")),
+    "watches": Part(3, 180, (*_NODE, "core/watch/", "core/mvcc/changelog")),
+    "requests": Part(2, 45, (*_NODE, "core/requests/")),
+    "leases": Part(1.5, 30, (*_NODE, "core/lease/")),
+    "members": Part(2.5, 30, (*_NODE, "core/cluster/", "core/apply/membership")),
+    "users": Part(2, 90, (*_NODE, "core/auth/", "core/apply/auth")),
+    "tables": Part(0.7, 75, ("core/management/", "core/apply/management")),
+    "hashes": Part(0.4, 25, ("core/apply/agreement", "core/mvcc/hashing")),
+    "compactor": Part(0.1, 5, ("core/mvcc/autocompaction",)),
+    "journal": Part(5, 220, ("net/journal/", "net/encryption/")),
+    "store": Part(4, 165, ("net/store/", "net/encryption/", "net/event_loop/store_buffer")),
+    "peers": Part(1, 20, ("net/peers/",)),
+}
+
+
+def round_of(seed: int, percent: int, names: Collection[str] = ()) -> dict[str, int]:
+    """Return how often each fuzzer runs in the round of a seed; all of them without `names`.
+
+    Fuzzers without a run are left out.
+    """
+    parts = {name: part for name, part in PARTS.items() if not names or name in names}
+    weights = sum(part.weight for part in parts.values())
+    round_ms = _CLUSTER_MS * percent / (100 - percent)
+    runs: dict[str, int] = {}
+    for name, part in parts.items():
+        # Fractions of a run add up over the seeds, so that a fuzzer with few runs has them evenly.
+        mean = Fraction(min(_STRIDE, round_ms * part.weight / weights / part.run_ms))
+        runs[name] = ceil(mean * (seed + 1)) - ceil(mean * seed)
+    return {name: count for name, count in runs.items() if count}
+
+
+def runs_of(seed: int, fuzzers: Mapping[str, int]) -> Iterator[tuple[str, int]]:
+    """Yield the name and the seed of each run of a round. No other round has one of them."""
+    for place in range(max(fuzzers.values(), default=0)):
+        own_seed = seed * _STRIDE + place
+        yield from ((name, own_seed) for name, count in fuzzers.items() if place < count)
+
+
+def fuzzers_of(paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the fuzzers that check one of these files, or are one of them."""
+    files = tuple(paths)
+    return tuple(
+        name
+        for name, part in PARTS.items()
+        if any(path.startswith((*part.paths, f"sim/fuzzers/{name}")) for path in files)
+    )
