@@ -99,10 +99,12 @@ MODULES: Final[Mapping[str, str]] = {
     "net.backlog": "net.event_loop.apply_queue",
     "net.changes": "net.raft.changes",
     "net.checkpoints": "net.event_loop.checkpoints",
+    "net.concurrency.calls": "net.etcd.concurrency",
     "net.correspondence": "net.event_loop.outbox",
     "net.deadlines": "net.event_loop.timers",
     "net.driver": "net.event_loop.driver",
     "net.duration": "net.observe.duration",
+    "net.etcd.decode": "net.pb.decode",
     "net.etcd.pb": "net.pb",
     "net.etcd.pb.auth_pb2": "net.pb.auth_pb2",
     "net.etcd.pb.health_pb2": "net.pb.health_pb2",
@@ -277,6 +279,7 @@ MODULES: Final[Mapping[str, str]] = {
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "core.cluster.peer_status": {"Contacts": "PeerStatus"},
     "core.cluster.pending_change": {
+        "MembershipQueue.is_mute": "refuses_as_learner",
         "MembershipQueue.farewell": "role_to_leave_with",
         "MembershipQueue.heir": "successor",
         "Membership": "MembershipQueue",
@@ -399,7 +402,43 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "AGAIN_MS": "REOPEN_MS",
         "BEYOND": "FUTURE_OFFSET",
     },
+    "net.backup.saving": {"here": "save_in_process", "beside": "save_in_subprocess"},
+    "net.etcd.cluster": {"Cluster.begin": "net.retired.services.begin_cluster"},
     "net.etcd.fast_decode": {"usual_put": "decode_put", "usual_txn": "decode_txn"},
+    "net.etcd.maintenance": {"Maintenance.is_mute": "is_learner"},
+    "net.etcd.passwords": {
+        "BYTES_MAX": "net.passwords.BYTES_MAX",
+        "COST_MAX": "net.passwords.COST_MAX",
+        "COST_MIN": "net.passwords.COST_MIN",
+        "TOO_LONG": "net.passwords.TOO_LONG",
+        "decoy": "net.passwords.decoy",
+        "hash_of": "net.passwords.hash_of",
+        "is_right": "net.passwords.is_right",
+    },
+    "net.etcd.services": {
+        "Services.administer": "net.etcd.handlers.administer",
+        "Services.alarm": "net.etcd.handlers.alarm",
+        "Services.compact": "net.etcd.handlers.compact",
+        "Services.concur": "net.etcd.handlers.concur",
+        "Services.delete_range": "net.etcd.handlers.delete_range",
+        "Services.hash_kv": "net.etcd.handlers.hash_kv",
+        "Services.lease_grant": "net.etcd.handlers.lease_grant",
+        "Services.lease_leases": "net.etcd.handlers.lease_leases",
+        "Services.lease_revoke": "net.etcd.handlers.lease_revoke",
+        "Services.lease_time_to_live": "net.etcd.handlers.lease_time_to_live",
+        "Services.put": "net.etcd.handlers.put",
+        "Services.range_stream": "net.etcd.handlers.range_stream",
+        "Services.txn": "net.etcd.handlers.txn",
+        "Services.range": "net.etcd.handlers.range_keys",
+        "Services.unused": "net.etcd.handlers.bidirectional",
+        "Services.is_mute": ".gate.is_learner",
+        "Services.misses_leader": ".gate.misses_leader",
+        "Services.credentials": ".users.credentials",
+        "Services.watch_calls": ".calls.watches",
+        "Services.keepalive_calls": ".calls.keepalives",
+        "Services.stream_calls": ".calls.streams",
+        "TOKEN_WAIT_MS": "net.etcd.user_checks.TOKEN_WAIT_MS",
+    },
     "net.event_loop.apply_queue": {"Backlog": "ApplyQueue"},
     "net.event_loop.driver": {"Driver.packs": "proposals"},
     "net.event_loop.driver_io": {"ASK": "LEADER_REQUEST", "TELL": "LEADER_ANSWER"},
@@ -518,7 +557,8 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
 
 A name that moved to another module has that module's path before it. `Class.name` was an attribute
 or a method of that class, `Class(name)` a keyword of its constructor. If `Class.name` maps to a
-path, the function or property there is its adapter, and is imported at its first use.
+path, the function or property there is its adapter, and is imported at its first use. If it maps
+to `.part.name`, it is now an attribute or a method of that part of the object.
 """
 
 
@@ -596,7 +636,9 @@ class _Renamed(InspectLoader):
             owner, _, attribute = old.rpartition(".")
             path, _, name = new.rpartition(".")
             if owner:
-                alias = _Adapter(path, name) if path else _same_as(new)
+                alias = (
+                    _Adapter(path, name) if path and new[0] != "." else _same_as(new.lstrip("."))
+                )
                 setattr(getattr(module, owner), attribute, alias)
             else:
                 setattr(module, old, getattr(import_module(path) if path else module, name))
@@ -629,7 +671,8 @@ def _same_as(name: str) -> property:
     """Return a property that reads and sets another attribute."""
 
     def change(owner: object, value: object) -> None:
-        setattr(owner, name, value)
+        part, _, last = name.rpartition(".")
+        setattr(attrgetter(part)(owner) if part else owner, last, value)
 
     return property(attrgetter(name), change)
 

@@ -183,7 +183,7 @@ class MembershipQueue:
         own = state.members.get(self._config.member_id)
         return own is not None and own.is_learner
 
-    def is_mute(self, state: State) -> bool:
+    def refuses_as_learner(self, state: State) -> bool:
         """Whether this member refuses requests that need a voter, as etcd's learners do.
 
         With automatic roles a client cannot know which members vote, so all of them answer.

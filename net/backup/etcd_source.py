@@ -33,11 +33,10 @@ from net.backup import etcd_log
 from net.backup.etcd_buckets import Database
 from net.backup.source import NO_NOTES
 from net.disk import Disk, DiskLocked, File, hold
-from net.etcd.auth import change_of
-from net.etcd.decode import delete_command, put_command, txn_command
-from net.etcd.passwords import COST_DEFAULT, hash_of
 from net.observe.excerpts import excerpt
+from net.passwords import COST_DEFAULT, hash_of
 from net.pb import auth_pb2, rpc_pb2 as pb
+from net.pb.decode import change_of, delete_command, put_command, txn_command
 from net.pb.storage_pb2 import ConfChange, Entry, InternalRaftRequest
 from net.store import seal
 from net.store.batch import ChangeRow

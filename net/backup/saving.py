@@ -53,9 +53,9 @@ If it is closed before its end, or fails, it may leave a partial file.
 """
 
 
-def here(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
+def save_in_process(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
     """Save in this thread, in one step: see `Saving`."""
-    from net.backup import etcd_snapshot  # Members use `beside`, and never load it.
+    from net.backup import etcd_snapshot  # Members save in a subprocess.
 
     yield from ()
     store.check_wal()
@@ -63,7 +63,7 @@ def here(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
         return etcd_snapshot.save(database, disk, path)
 
 
-def beside(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
+def save_in_subprocess(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
     """Save in a process of its own, on real files: see `Saving`."""
     store.check_wal()
     keyring = keyring_of(disk)

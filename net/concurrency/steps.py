@@ -1,7 +1,7 @@
 """What a call of Lock or Election consists of: a generator yields steps and gets their results.
 
 The generators hold the rules of etcd's `client/v3/concurrency`. They are pure, as the core is: they
-neither wait nor know the services; `net.concurrency.calls` takes their steps.
+neither wait nor know the services; `net.etcd.concurrency` takes their steps.
 """
 
 from __future__ import annotations

@@ -10,25 +10,16 @@ from functools import partial
 
 from core.auth.changes import first_change
 from core.auth.commands import (
-    NOT_GIVEN,
     AuthChange,
-    AuthDisable,
-    AuthEnable,
     AuthStatus,
     RoleAdd,
-    RoleDelete,
     RoleGet,
-    RoleGrantPermission,
     RoleList,
-    RoleRevokePermission,
     RootBarrier,
     UserAdd,
     UserChangePassword,
-    UserDelete,
     UserGet,
-    UserGrantRole,
     UserList,
-    UserRevokeRole,
 )
 from core.auth.permissions import Identity
 from core.events.inputs import CommandReceived, QueryReceived
@@ -47,10 +38,12 @@ from core.node import Node
 from net.etcd.calls import Call, Onward
 from net.etcd.credentials import Credentials, signed
 from net.etcd.login import NAME_BYTES_MAX, Logins
-from net.etcd.passwords import COST_DEFAULT, PasswordJobs, hash_of
+from net.etcd.passwords import PasswordJobs
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
+from net.passwords import COST_DEFAULT, hash_of
 from net.pb import auth_pb2 as pb
+from net.pb.decode import change_of
 from net.transport.boundary import NO_BOUNDARY, Boundary
 
 METHODS = [
@@ -194,37 +187,6 @@ def _query(name: str, message: bytes) -> PlainQuery:
             return RoleGet(pb.AuthRoleGetRequest.FromString(message).role)
         case _:
             return RoleList()
-
-
-def change_of(name: str, message: bytes) -> AuthChange:
-    """Return the command of a method that takes no password."""
-    match name:
-        case "AuthEnable":
-            return AuthEnable()
-        case "AuthDisable":
-            return AuthDisable()
-        case "UserDelete":
-            return UserDelete(pb.AuthUserDeleteRequest.FromString(message).name)
-        case "UserGrantRole":
-            grant = pb.AuthUserGrantRoleRequest.FromString(message)
-            return UserGrantRole(grant.user, grant.role)
-        case "UserRevokeRole":
-            revoke = pb.AuthUserRevokeRoleRequest.FromString(message)
-            return UserRevokeRole(revoke.name, revoke.role)
-        case "RoleAdd":
-            return RoleAdd(pb.AuthRoleAddRequest.FromString(message).name)
-        case "RoleDelete":
-            return RoleDelete(pb.AuthRoleDeleteRequest.FromString(message).role)
-        case "RoleGrantPermission":
-            request = pb.AuthRoleGrantPermissionRequest.FromString(message)
-            given = request.perm
-            kind = given.permType if request.HasField("perm") else NOT_GIVEN
-            return RoleGrantPermission(request.name, kind, given.key, given.range_end)
-        case "RoleRevokePermission":
-            taken = pb.AuthRoleRevokePermissionRequest.FromString(message)
-            return RoleRevokePermission(taken.role, taken.key, taken.range_end)
-        case _:
-            raise AssertionError(f"INV-METHOD-KNOWN: {name}")
 
 
 _QUERIES = frozenset(("AuthStatus", "UserGet", "UserList", "RoleGet", "RoleList"))

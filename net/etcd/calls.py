@@ -10,10 +10,10 @@ from core.events.watch_types import Message, WatchStream
 from core.model.answers import Answer, RangeAnswer, RangeChunk, RangeParts
 from core.model.errors import INTERNAL_ERROR, Failure
 from core.model.operations import Put, Txn
-from net.etcd.decode import message_of
 from net.etcd.encode import Encoder
 from net.http2.stream import Kind
 from net.observe.metrics import RpcMetrics
+from net.pb.decode import message_of
 from net.transport.boundary import Entrance, vital
 
 PARTS_BYTES_MIN = 64 << 10

@@ -49,35 +49,38 @@ class Cluster:
         self._new_id = new_id
         self._metrics = Metrics() if metrics is None else metrics
 
-    def begin(self, name: str, call: Call, message: bytes) -> None:
-        """Start one request of the service."""
-        match name:
-            case "MemberList":
-                if pb.MemberListRequest.FromString(message).linearizable:
-                    self.inputs.append(QueryReceived(Onward(call, self._list_after), Barrier()))
-                else:
-                    self._list(call)
-            case "MemberAdd":
-                add = pb.MemberAddRequest.FromString(message)
-                role = MemberRole.STAND_BY if add.isLearner else MemberRole.JOINING
-                self.add(call, add.peerURLs, role)
-            case "MemberRemove":
-                remove = MemberRemove(pb.MemberRemoveRequest.FromString(message).ID)
-                self._change(call, remove, pb.MemberRemoveResponse)
-            case "MemberUpdate":
-                update = pb.MemberUpdateRequest.FromString(message)
-                if failure := check_member(update.peerURLs):
-                    call.fail(failure)
-                elif (urls := _peer_urls(update.peerURLs)) is None:
-                    is_known = update.ID in self._node.state.members
-                    call.fail(MEMBER_BAD_URLS if is_known else MEMBER_NOT_FOUND)
-                else:
-                    self._change(call, MemberUpdate(update.ID, urls), pb.MemberUpdateResponse)
-            case "MemberPromote":
-                promote = MemberPromote(pb.MemberPromoteRequest.FromString(message).ID)
-                self._change(call, promote, pb.MemberPromoteResponse)
-            case _:
-                raise AssertionError(f"INV-METHOD-KNOWN: {name}")
+    def member_list(self, call: Call, message: bytes) -> None:
+        """Cluster.MemberList."""
+        if pb.MemberListRequest.FromString(message).linearizable:
+            self.inputs.append(QueryReceived(Onward(call, self._list_after), Barrier()))
+        else:
+            self._list(call)
+
+    def member_add(self, call: Call, message: bytes) -> None:
+        """Cluster.MemberAdd."""
+        add = pb.MemberAddRequest.FromString(message)
+        self.add(call, add.peerURLs, MemberRole.STAND_BY if add.isLearner else MemberRole.JOINING)
+
+    def member_remove(self, call: Call, message: bytes) -> None:
+        """Cluster.MemberRemove."""
+        remove = MemberRemove(pb.MemberRemoveRequest.FromString(message).ID)
+        self._change(call, remove, pb.MemberRemoveResponse)
+
+    def member_update(self, call: Call, message: bytes) -> None:
+        """Cluster.MemberUpdate."""
+        update = pb.MemberUpdateRequest.FromString(message)
+        if failure := check_member(update.peerURLs):
+            call.fail(failure)
+        elif (urls := _peer_urls(update.peerURLs)) is None:
+            is_known = update.ID in self._node.state.members
+            call.fail(MEMBER_BAD_URLS if is_known else MEMBER_NOT_FOUND)
+        else:
+            self._change(call, MemberUpdate(update.ID, urls), pb.MemberUpdateResponse)
+
+    def member_promote(self, call: Call, message: bytes) -> None:
+        """Cluster.MemberPromote."""
+        promote = MemberPromote(pb.MemberPromoteRequest.FromString(message).ID)
+        self._change(call, promote, pb.MemberPromoteResponse)
 
     def add(self, call: Call, peer_urls: Sequence[str], role: MemberRole) -> None:
         """Add a member with this role; the answer is that of MemberAdd."""
@@ -100,7 +103,7 @@ class Cluster:
 
     def _list(self, call: Call) -> None:
         members = sorted(self._node.state.members.values())
-        response = pb.MemberListResponse(members=map(_laid_out, members))
+        response = pb.MemberListResponse(members=map(_as_message, members))
         call.reply(self._header() + response.SerializeToString())
 
     def _change(self, call: Call, command: MembersChange, response: "_Response") -> None:
@@ -114,9 +117,9 @@ class Cluster:
         def answer(call: Call, answer: Answer) -> None:
             assert isinstance(answer, MembersAnswer), "INV-ANSWER-KIND"
             self._metrics.learner_promote_successes += is_promotion
-            made = response(members=map(_laid_out, answer.members))
+            made = response(members=map(_as_message, answer.members))
             if isinstance(made, pb.MemberAddResponse):
-                made.member.CopyFrom(_laid_out(_member(answer, command.id)))
+                made.member.CopyFrom(_as_message(_member(answer, command.id)))
             call.reply(self._header() + made.SerializeToString())
 
         self.inputs.append(ChangeReceived(Onward(call, answer, failed), command))
@@ -134,7 +137,7 @@ def _member(answer: MembersAnswer, member_id: int) -> Member:
     return next(each for each in answer.members if each.id == member_id)
 
 
-def _laid_out(member: Member) -> pb.Member:
+def _as_message(member: Member) -> pb.Member:
     return pb.Member(
         ID=member.id,
         name=member.name,

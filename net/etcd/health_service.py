@@ -27,7 +27,7 @@ class HealthService:
         else:
             call.fail(Failure(NOT_FOUND, "unknown service"))
 
-    def list(self, call: Call) -> None:
+    def list(self, call: Call, _message: bytes) -> None:
         """Answer List."""
         statuses = {"": _Health(status=self._status)}
         call.reply(health_pb2.HealthListResponse(statuses=statuses).SerializeToString())

@@ -19,7 +19,7 @@ TRANSFER_MS = 5_000
 
 
 @frozen
-class _Step:
+class _Pending:
     then: Callable[[bool], None]
     deadline_ms: int
 
@@ -31,20 +31,24 @@ class Leadership:
         self.inputs: list[DriverInput] = []
         """Inputs for the driver; the port passes them on."""
         self._driver = driver
-        self._steps: dict[int, _Step] = {}
+        self._pending: dict[int, _Pending] = {}
         self._token = 0
 
+    def move_leader(self, call: Call, message: bytes) -> None:
+        """Maintenance.MoveLeader."""
+        self.move(call, pb.MoveLeaderRequest.FromString(message).targetID)
+
     def move(self, call: Call, target: int) -> None:
-        """Handle MoveLeader."""
+        """Transfer leadership to a voter; the answer is that of MoveLeader."""
         role = self._driver.engine.role
         if not role.is_leader:
             call.fail(NOT_LEADER)
-        elif not self._votes(target):
+        elif not self._is_voter(target):
             call.fail(BAD_TRANSFEREE)
         elif target == role.leader:
             call.reply(pb.MoveLeaderResponse().SerializeToString())
         else:
-            self._give(target, lambda well: _answer(call, well))
+            self._transfer(target, lambda succeeded: _answer(call, succeeded))
 
     def let_another_lead(self, then: Callable[[bool], None]) -> bool:
         """Transfer leadership to another voter; false if not leading or without another voter.
@@ -56,7 +60,7 @@ class Leadership:
             successor := node.membership.successor(node.state)
         ):
             return False
-        self._give(successor, then)
+        self._transfer(successor, then)
         return True
 
     def hand_over(self, then: Callable[[], None]) -> None:
@@ -67,56 +71,56 @@ class Leadership:
         node = self._driver.node
         successor = node.membership.successor(node.state)
         if self._driver.engine.role.is_leader and successor:
-            self._give(successor, lambda _well: self._lay_down(then))
+            self._transfer(successor, lambda _succeeded: self._give_up_vote(then))
         else:
-            self._lay_down(then)
+            self._give_up_vote(then)
 
     def took_turn(self, io: Io) -> None:
         """Complete the transfers that the engine reports, and fail those that timed out."""
-        for token, well in io.transferred:
-            self._ended(token, well=well)
-        if not self._steps:
+        for token, succeeded in io.transferred:
+            self._ended(token, succeeded=succeeded)
+        if not self._pending:
             return
         now_ms = self._driver.node.now_ms
-        for token, step in list(self._steps.items()):
-            if now_ms >= step.deadline_ms:
-                self._ended(token, well=False)
+        for token, pending in list(self._pending.items()):
+            if now_ms >= pending.deadline_ms:
+                self._ended(token, succeeded=False)
 
-    def _votes(self, target: int) -> bool:
+    def _is_voter(self, target: int) -> bool:
         members = self._driver.node.state.members
         if not members:
             return self._driver.engine.members.get(target, False)
         return target in members and members[target].votes
 
-    def _ended(self, token: int, *, well: bool) -> None:
-        step = self._steps.pop(token, None)
-        if step is not None:
-            step.then(well)
+    def _ended(self, token: int, *, succeeded: bool) -> None:
+        pending = self._pending.pop(token, None)
+        if pending is not None:
+            pending.then(succeeded)
 
-    def _give(self, target: int, then: Callable[[bool], None]) -> None:
+    def _transfer(self, target: int, then: Callable[[bool], None]) -> None:
         self.inputs.append(LeadershipTo(self._begin(then), target))
 
     def _begin(self, then: Callable[[bool], None]) -> int:
         self._token += 1
         now_ms = self._driver.node.now_ms
-        self._steps[self._token] = _Step(then, now_ms + TRANSFER_MS)
+        self._pending[self._token] = _Pending(then, now_ms + TRANSFER_MS)
         return self._token
 
-    def _lay_down(self, then: Callable[[], None]) -> None:
+    def _give_up_vote(self, then: Callable[[], None]) -> None:
         node = self._driver.node
         role = node.membership.role_to_leave_with(node.state)
         if role is None or self._driver.engine.role.is_leader:
             then()
         else:
-            token = self._begin(lambda _well: then())
-            done = Hidden(lambda well: self._ended(token, well=well))
+            token = self._begin(lambda _succeeded: then())
+            done = Hidden(lambda succeeded: self._ended(token, succeeded=succeeded))
             self.inputs.append(ChangeReceived(done, role))
 
 
-def _answer(call: Call, well: bool) -> None:
+def _answer(call: Call, succeeded: bool) -> None:
     if call.over:
         return
-    if well:
+    if succeeded:
         call.reply(pb.MoveLeaderResponse().SerializeToString())
     else:
         call.fail(TIMED_OUT_TRANSFER)

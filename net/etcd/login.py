@@ -25,9 +25,10 @@ from net.etcd.calls import Call
 from net.etcd.credentials import Credentials
 from net.etcd.encode import Encoder
 from net.etcd.login_queue import FREE_FAILURES, LoginQueue, Source
-from net.etcd.passwords import BYTES_MAX, PasswordJobs, decoy, is_right
+from net.etcd.passwords import PasswordJobs
 from net.event_loop.driver import DriverInput
 from net.observe.telemetry import Logger
+from net.passwords import BYTES_MAX, decoy, is_right
 from net.transport.boundary import FAILED
 
 SECRET_CHARS = 16

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from operator import attrgetter
 from secrets import randbits
 from typing import NamedTuple, overload
 
@@ -30,9 +31,9 @@ from core.model.errors import (
 from core.model.incremental import IncrementalJob
 from core.model.operations import alarm_name
 from net.backup.facts import STORAGE_VERSION
-from net.backup.saving import Saving, SavingFailed, beside, here
+from net.backup.saving import Saving, SavingFailed, save_in_process, save_in_subprocess
 from net.disk import Disk, DiskFull, File
-from net.etcd.auth import METHODS as AUTH_METHODS, AuthService
+from net.etcd.auth import AuthService
 from net.etcd.calls import Call, StreamCall
 from net.etcd.cluster import Cluster
 from net.etcd.credentials import Credentials, Unapplied
@@ -45,6 +46,7 @@ from net.faultpoint import faultpoint
 from net.integrity.repair import StoreRepair
 from net.observe.telemetry import Logger
 from net.pb import doctor_pb2, rpc_pb2 as pb
+from net.pb.rpcs import RPCS, Rpc
 from net.store.connection import is_real
 from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed, StoreDamaged
@@ -58,10 +60,10 @@ SNAPSHOT_PIECE_BYTES = 32 << 10
 SNAPSHOT_QUEUE_BYTES_MAX = 1 << 20
 """How many bytes of a snapshot may wait for the client before reading pauses."""
 SNAPSHOT_PIECES = 8
-"""How many pieces are sent at a time,"""
+"""How many pieces of a snapshot are sent at a time."""
 SNAPSHOT_PACE_MS = 3
-"""and the pause between: 87 MB/s at most. A member that only sends would lose its turn on a busy
-machine, and the put p99 rose from 17 to 90 ms."""
+"""The pause after that many pieces: 87 MB/s at most. Without it a busy machine deschedules the
+member more often, and the p99 of puts rises from 17 to 90 ms."""
 DIGEST_BYTES = 32
 BUILD_HEADER = b"trine-build"
 """Metadata of a Status call: the answer then names Trine's build too. Others get etcd's fields."""
@@ -88,6 +90,9 @@ _VERSION_PART = re.compile("[0-9]{1,18}")
 CLUSTER_VERSION = "3.7"
 ETCD_VERSION = "3.7.0"
 """The version in Status. It is 3.7 because clients use it to detect RangeStream."""
+_SHARED = ("serve_auth", "serve_doctor")
+
+_Handler = Callable[[Call, bytes], None]
 
 
 @define(eq=False)
@@ -142,18 +147,18 @@ class Maintenance:
         """Called once when this member was removed from the cluster; it ends the member."""
         self.doctor: Callable[[DoctorRequest], None] | None = None
         self._is_removed = False
-        self._health = HealthService()
+        self.health = HealthService()
         self.auth = auth or AuthService(
             driver.node, Credentials(driver.node, log), encoder.answer, log, bits=randbits
         )
-        self._cluster = cluster
+        self.cluster = cluster
         self._encoder = encoder
         self._log = log
         self._disk = disk
         self._directory = directory
         self._vfs = vfs
         self._build = doctor_pb2.StatusExtension(build=build).SerializeToString()
-        self._saving = saving or (beside if is_real(vfs) else here)
+        self._saving = saving or (save_in_subprocess if is_real(vfs) else save_in_process)
         self._unfinished: list[IncrementalJob[Backup | SavingFailed]] = []
         """Snapshots that are being written."""
         self._sending: dict[Call, _Sending] = {}
@@ -161,52 +166,61 @@ class Maintenance:
         self._snapshots = 0
         self._next_pieces_ms = 0
         self.repair = StoreRepair(driver, self, log, directory=directory, vfs=vfs)
+        rows = {path.rpartition("/")[2]: rpc for path, rpc in RPCS.items() if rpc.answered_by}
+        self._handlers = {name: self._handler(name, rpc) for name, rpc in rows.items()}
 
     def begin(self, method: str, call: Call, message: bytes) -> None:
-        """Start one request of Maintenance, Cluster, Health or Auth."""
-        match method.rsplit("/", 1)[-1]:
-            case "Status":
-                build = self._build if BUILD_HEADER in call.stream.headers else b""
-                call.reply(self._status().SerializeToString() + build)
-            case "Hash":
-                state = self._driver.node.state
-                response = pb.HashResponse(hash=state.state_hash() & 0xFFFFFFFF)
-                call.reply(self._header() + response.SerializeToString())
-            case "Defragment":
-                pb.DefragmentRequest.FromString(message)
-                self._defragment(call)
-            case "Snapshot":
-                pb.SnapshotRequest.FromString(message)
-                assert isinstance(call, StreamCall), "INV-STREAM-STATE"
-                self._snapshot(call)
-            case "MoveLeader":
-                self.leadership.move(call, pb.MoveLeaderRequest.FromString(message).targetID)
-            case "Downgrade":
-                self._downgrade(call, pb.DowngradeRequest.FromString(message))
-            case "Check" | "Watch":
-                self._health.check(call, message)
-            case "List":
-                self._health.list(call)
-            case "Examine" | "CountHistory" as name:
-                if self.doctor is None:
-                    call.fail(Failure(UNIMPLEMENTED, f"unknown method {name}"))
-                else:
-                    self.doctor(DoctorRequest(name, call, message, self._root_refusal(call)))
-            case _ if method in AUTH_METHODS:
-                self.auth.begin(method, call, message)
-            case name:
-                self._cluster.begin(name, call, message)
+        """Start a request that the member answers itself, by its gRPC path or its bare name."""
+        self._handlers[method.rpartition("/")[2]](call, message)
+
+    def _handler(self, name: str, rpc: Rpc) -> _Handler:
+        """Return the method that a row names; one that serves several RPCs also gets the name."""
+        handler = attrgetter(rpc.answered_by)(self)
+        found: _Handler = partial(handler, name) if rpc.answered_by in _SHARED else handler
+        return found
+
+    def status(self, call: Call, _message: bytes) -> None:
+        """Maintenance.Status."""
+        build = self._build if BUILD_HEADER in call.stream.headers else b""
+        call.reply(self._status().SerializeToString() + build)
+
+    def hash(self, call: Call, _message: bytes) -> None:
+        """Maintenance.Hash."""
+        response = pb.HashResponse(hash=self._driver.node.state.state_hash() & 0xFFFFFFFF)
+        call.reply(self._header() + response.SerializeToString())
+
+    def defragment(self, call: Call, message: bytes) -> None:
+        """Maintenance.Defragment."""
+        pb.DefragmentRequest.FromString(message)
+        self._defragment(call)
+
+    def snapshot(self, call: Call, message: bytes) -> None:
+        """Maintenance.Snapshot."""
+        pb.SnapshotRequest.FromString(message)
+        assert isinstance(call, StreamCall), "INV-STREAM-STATE"
+        self._snapshot(call)
+
+    def serve_auth(self, name: str, call: Call, message: bytes) -> None:
+        """Start a request of the service Auth."""
+        self.auth.begin(name, call, message)
+
+    def serve_doctor(self, name: str, call: Call, message: bytes) -> None:
+        """Start a request of the service Doctor."""
+        if self.doctor is None:
+            call.fail(Failure(UNIMPLEMENTED, f"unknown method {name}"))
+        else:
+            self.doctor(DoctorRequest(name, call, message, self._root_refusal(call)))
 
     @property
-    def is_mute(self) -> bool:
+    def is_learner(self) -> bool:
         """Whether this member is a learner, which refuses requests that need a voter."""
         node = self._driver.node
-        return node.membership.is_mute(node.state)
+        return node.membership.refuses_as_learner(node.state)
 
     def took_turn(self, io: Io) -> None:
         """Handle what a driver turn changed: transfers, damage, and this member's removal."""
         self.leadership.took_turn(io)
-        self._health.set_serving(self._driver.disk_delay.state.is_ready)
+        self.health.set_serving(self._driver.disk_delay.state.is_ready)
         self.repair.mind()
         node = self._driver.node
         if not self._is_removed and node.membership.is_removed(node.state):
@@ -223,7 +237,7 @@ class Maintenance:
     @vital
     def ended(self, call: Call) -> None:
         """Discard a snapshot or a health watch whose client has disconnected."""
-        self._health.ended(call)
+        self.health.ended(call)
         sending = self._sending.pop(call, None)
         if sending is not None:
             self._discard(sending)
@@ -319,12 +333,12 @@ class Maintenance:
         response.header.ParseFromString(_header_body(self._header()))
         return response
 
-    def _downgrade(self, call: Call, request: pb.DowngradeRequest) -> None:
+    def downgrade(self, call: Call, message: bytes) -> None:
         """Check versions as etcd 3.7 does; enabling a downgrade is always refused.
 
         As in etcd, CANCEL succeeds even if no downgrade was enabled.
         """
-        refusal = None
+        request, refusal = pb.DowngradeRequest.FromString(message), None
         if request.action != pb.DowngradeRequest.CANCEL:
             refusal = _downgrade_refusal(request.version)
         if refusal is None and request.action == pb.DowngradeRequest.ENABLE:
@@ -398,7 +412,7 @@ class Maintenance:
         if disk.exists(path):
             old.append(disk.open(path, writable=False))
         driver.store = Store.open(self._disk, self._directory, generation=generation, vfs=self._vfs)
-        self._let_go(*old)
+        self._close_in_thread(*old)
         faultpoint("switch.after")
         self._log.info("finished defragment", size_bytes=driver.store.size_bytes())
         self._finish_defragment(None)
@@ -437,7 +451,7 @@ class Maintenance:
 
     def step_aside(self) -> None:
         """Transfer leadership, if this member leads and another one can."""
-        self.leadership.let_another_lead(lambda _well: None)
+        self.leadership.let_another_lead(lambda _succeeded: None)
 
     def repair_store(self) -> None:
         """Replace a damaged store before the member stops, unless a snapshot is about to."""
@@ -549,9 +563,9 @@ class Maintenance:
 
     def _discard(self, sending: _Sending) -> None:
         self._disk.unlink(sending.path)
-        self._let_go(sending.file)
+        self._close_in_thread(sending.file)
 
-    def _let_go(self, *files: File) -> None:
+    def _close_in_thread(self, *files: File) -> None:
         """Close unlinked files in the helper thread, because closing them frees their blocks.
 
         Freeing 2 GiB takes 250 ms of CPU.

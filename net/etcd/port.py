@@ -209,7 +209,7 @@ class ClientPort:
         self._questions: list[tuple[Hidden, int]] = []
         self._wake: Callable[[], None] = lambda: None
         encoder.set_term(driver.engine.role.term)
-        services.is_mute = maintenance.is_mute
+        services.gate.is_learner = maintenance.is_learner
 
     def start(self, wake: Callable[[], None]) -> None:
         """Start the helper threads; `wake` makes the reactor run a turn."""
@@ -299,7 +299,7 @@ class ClientPort:
         is_holding = services.is_holding
         if is_holding:
             services.release(driver.node.state.applied_index, now_ms)
-        if services.misses_leader and driver.node.is_leaderless:
+        if services.gate.misses_leader and driver.node.is_leaderless:
             services.end_leaderless()
         if now_ms >= self._unread.due_ms:
             self._unread.look(now_ms)
@@ -384,7 +384,7 @@ class ClientPort:
 
         `then` gets the result.
         """
-        if self._services.refusal is not None:
+        if self._services.gate.refusal is not None:
             then(False)
             return
         question = Hidden(then)
@@ -403,9 +403,11 @@ class ClientPort:
         """Tell services, encoder and metrics of leader, members and users."""
         services, maintenance, node = self._services, self._maintenance, self._driver.node
         self._encoder.set_term(self._driver.engine.role.term)
-        services.is_mute = maintenance.is_mute
-        services.misses_leader = node.misses_leader
-        services.credentials = maintenance.auth.credentials if node.state.auth.enabled else None
+        services.gate.is_learner = maintenance.is_learner
+        services.gate.misses_leader = node.misses_leader
+        services.users.credentials = (
+            maintenance.auth.credentials if node.state.auth.enabled else None
+        )
         maintenance.took_turn(io)
         self._tally.turn()
 

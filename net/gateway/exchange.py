@@ -19,9 +19,10 @@ from core.model.errors import (
     USER_EMPTY,
     Failure,
 )
-from net.concurrency.calls import PATIENT
+from net.etcd.concurrency import PATIENT
 from net.etcd.credentials import Unapplied
-from net.etcd.services import TOKEN_WAIT_MS, Method, Services
+from net.etcd.services import Method, Services
+from net.etcd.user_checks import TOKEN_WAIT_MS
 from net.gateway.answers import SLICE_BYTES, pieces_of, text_of
 from net.gateway.body import Body
 from net.gateway.requests import WrongJsonError
@@ -163,7 +164,7 @@ class Exchange:
 
     def _parse_long(self) -> None:
         """Parse a long body, but with auth enabled only for a user."""
-        credentials, refusal = self._services.credentials, None
+        credentials, refusal = self._services.users.credentials, None
         if credentials is not None:
             who = credentials.identify(self.owner, self.headers)
             if not isinstance(who, Unapplied):

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, Literal
 import attrs
 
 from net.pb import auth_pb2, doctor_pb2, election_pb2, health_pb2, lock_pb2, rpc_pb2
+from net.pb.rpcs import RPCS
 
 if TYPE_CHECKING:
     from google.protobuf.descriptor import FileDescriptor, MethodDescriptor, ServiceDescriptor
@@ -47,29 +48,7 @@ GRPC_CODES: Final = (
 
 
 _TXN: Final = "/etcdserverpb.KV/Txn"
-REQUEST_NAMES: Final = {
-    "/etcdserverpb.KV/Range": "Range",
-    "/etcdserverpb.KV/RangeStream": "Range",
-    "/etcdserverpb.KV/Put": "Put",
-    "/etcdserverpb.KV/DeleteRange": "DeleteRange",
-    _TXN: "Txn",
-    "/etcdserverpb.KV/Compact": "Compaction",
-    "/etcdserverpb.Lease/LeaseGrant": "LeaseGrant",
-    "/etcdserverpb.Lease/LeaseRevoke": "LeaseRevoke",
-    "/etcdserverpb.Maintenance/Alarm": "Alarm",
-    **{
-        f"/etcdserverpb.Auth/{name}": name
-        for name in ("Authenticate", "AuthEnable", "AuthDisable", "AuthStatus")
-    },
-    **{
-        f"/etcdserverpb.Auth/{name}": f"Auth{name}"
-        for name in (
-            "UserAdd", "UserGet", "UserList", "UserDelete", "UserChangePassword", "UserGrantRole",
-            "UserRevokeRole", "RoleAdd", "RoleGet", "RoleList", "RoleDelete",
-            "RoleGrantPermission", "RoleRevokePermission",
-        )
-    },
-}  # fmt: skip
+REQUEST_NAMES: Final = {path: rpc.metric for path, rpc in RPCS.items() if rpc.metric}
 """The `type` labels of etcd_server_request_duration_seconds, by gRPC path."""
 
 

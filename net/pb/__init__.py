@@ -1,1 +1,1 @@
-"""etcd's messages: the .proto files and the code generated from them."""
+"""etcd's messages: the .proto files, the generated code, the table of RPCs, decoders."""

@@ -10,8 +10,8 @@ from typing import Final
 import attrs
 
 from net.etcd.jwt_settings import METHODS, JwtSettings
-from net.etcd.passwords import COST_DEFAULT, COST_MAX, COST_MIN
 from net.observe import duration
+from net.passwords import COST_DEFAULT, COST_MAX, COST_MIN
 from server.configuration.parsing import Reader
 from server.configuration.settings import Notice
 

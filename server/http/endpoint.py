@@ -189,7 +189,7 @@ class HttpEndpoint:
         facts = health.Facts(
             alarms=tuple(map(alarm_name, alarms)),
             has_leader=bool(driver.engine.role.leader),
-            is_learner=driver.node.membership.is_mute(driver.node.state),
+            is_learner=driver.node.membership.refuses_as_learner(driver.node.state),
             linearizable_error=linearizable_error,
             has_room=not driver.disk_full,
         )

@@ -24,9 +24,8 @@ from core.mvcc import listing, streaming, usage
 from core.mvcc.following import Ending, Following, Reported
 from core.mvcc.loading import BrokenStateError
 from core.mvcc.quota import sizes
-from net.etcd import decode
 from net.etcd.encode import Encoder
-from net.pb import rpc_pb2 as pb
+from net.pb import decode, rpc_pb2 as pb
 from sim.environment.swapping import swapped
 from sim.etcd_oracle.errors import OracleError
 from sim.etcd_oracle.oracle import Oracle

@@ -626,8 +626,8 @@ class Member:
 
     def ask(self, asking: Asking) -> None:
         """Process a client's request, as the shipped services decode it."""
-        if self._services.refusal is not None:
-            asking.fail(self._services.refusal)
+        if self._services.gate.refusal is not None:
+            asking.fail(self._services.gate.refusal)
             return
         asking.life = self.life
         self._asked[asking] = None
@@ -645,7 +645,7 @@ class Member:
         path, data = request(asking.op)
         services = self._services
         is_checked = self.driver.node.state.auth.enabled
-        services.credentials = self._credentials if is_checked else None
+        services.users.credentials = self._credentials if is_checked else None
         services.ask(path, cast(Call, asking), data)
         for given in services.inputs:
             self.give(given)
@@ -667,8 +667,8 @@ class Member:
 
     def watch(self, watching: Watching, spec: WatchSpec, *, wants_leader: bool) -> None:
         """Process a client's watch request."""
-        if self._services.refusal is not None:
-            watching.lose(self._services.refusal.text)
+        if self._services.gate.refusal is not None:
+            watching.lose(self._services.gate.refusal.text)
             return
         watching.life = self.life
         self._streams[watching.stream] = watching

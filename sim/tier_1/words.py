@@ -41,8 +41,8 @@ from core.model.answers import (
 )
 from core.model.errors import Failure
 from core.model.records import Version, framed_without_value
-from net.etcd.auth import change_of
 from net.pb import kv_pb2, rpc_pb2 as pb
+from net.pb.decode import change_of
 from sim.client_wire.words import refusal, request, text
 from sim.histories.history import NO_WATCH, Event, Seen
 from sim.histories.ops import (

@@ -14,8 +14,8 @@ import apsw
 from attrs import evolve
 
 from core.apply import machine
-from net.etcd import services
-from net.http2.stream import Kind
+from net.etcd import handlers
+from net.etcd.health_service import HealthService
 from net.transport.handshake import Handshakes
 from server.http import queries
 from server.http.endpoint import HttpEndpoint
@@ -28,11 +28,13 @@ STALL_S = 3_600
 
 
 def _at_health_list(strike: Callable[[], object]) -> None:
-    def begin(*arguments: object) -> None:
-        strike()
-        services.Services.administer(*arguments)
+    answer = HealthService.list
 
-    services._PATHS["/grpc.health.v1.Health/List"] = (Kind.UNARY, begin)
+    def struck(*arguments: object) -> None:
+        strike()
+        answer(*arguments)
+
+    HealthService.list = struck
 
 
 def raises_in_apply() -> None:
@@ -68,8 +70,8 @@ def spoils_metrics() -> None:
 
 def loses_a_put() -> None:
     """The writer's second put is stored under another key. Needs --wire=python."""
-    decode_put = services.decode_put
-    services.decode_put = lambda message: decode_put(
+    decode_put = handlers.decode_put
+    handlers.decode_put = lambda message: decode_put(
         message.replace(PREFIX + b"00000001", PREFIX + b"mislaid!")
     )
 

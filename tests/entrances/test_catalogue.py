@@ -3,8 +3,8 @@
 import ast
 import re
 
-from net.etcd import services
 from net.gateway.routes import OLD_PREFIX, PREFIX, ROUTES
+from net.pb.rpcs import RPCS
 from server.http import health
 from server.http.control import TRUST
 from tests.entrances.catalogue import ENTRANCES, Protocol
@@ -29,7 +29,7 @@ def routes_in(source: str) -> set[str]:
 
 
 def test_the_methods_are_those_that_a_member_serves() -> None:
-    assert paths_of(Protocol.GRPC) == set(services._PATHS)
+    assert paths_of(Protocol.GRPC) == set(RPCS)
 
 
 def test_the_routes_of_the_gateway_are_those_that_a_member_serves() -> None:

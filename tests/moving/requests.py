@@ -1,4 +1,4 @@
-"""Converts commands of the core to etcd's requests, the opposite of `net.etcd.decode`."""
+"""Converts commands of the core to etcd's requests, the opposite of `net.pb.decode`."""
 
 from google.protobuf.message import Message
 

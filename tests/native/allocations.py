@@ -51,7 +51,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
     """Return, for each native function, what makes fresh arguments of the usual form."""
     client, ids, encoder = world.connect(), count(1001, 6), world.port._encoder
     client.watch(pb.WatchCreateRequest(key=b"other"))
-    (watch,) = world.services.watch_calls
+    (watch,) = world.services.calls.watches
     client.say(usual_frames(next(ids)))
     payload = encode((LARGE, LARGE), UPDATE)
     batch = [Propose(LARGE, each, UPDATE) for each in (payload, b"")]

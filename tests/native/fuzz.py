@@ -78,8 +78,8 @@ def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
         data = traffic.burst(world.inner.driver.node.state.revision)
         while (data or connection.has_more) and not connection.closing:
             size = 0 if connection.has_more else chance.choice((chance.randrange(400), 65_536))
-            world.services.is_mute = chance.random() < 0.02
-            world.services.misses_leader = chance.random() < 0.02
+            world.services.gate.is_learner = chance.random() < 0.02
+            world.services.gate.misses_leader = chance.random() < 0.02
             connection.feed(data[:size], world.now_ms)
             data = data[size:]
             yield connection.has_more, connection.next_deadline_ms, list(connection.streams)

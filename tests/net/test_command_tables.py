@@ -15,10 +15,11 @@ from core.model.operations import (
     Put,
     Txn,
 )
-from net.etcd import services
 from net.event_loop import proposals
 from net.event_loop.counting import APPLY_NAMES
 from net.observe import slow_requests
+from net.observe.metrics import rpc_table
+from net.pb.rpcs import RPCS
 
 COMMANDS = set(get_args(Command)) - {AuthenticatedCommand}
 """All but the one that names a user beside another command."""
@@ -42,5 +43,16 @@ def test_a_corrupt_cluster_refuses_what_clients_write_and_nothing_else() -> None
 def test_every_request_for_keys_or_leases_can_be_told_of_when_it_is_slow() -> None:
     cheap = {"/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Lease/LeaseLeases"}
     data = ("/etcdserverpb.KV/", "/etcdserverpb.Lease/")
-    served = {path for path in services._PATHS if path.startswith(data)}
+    served = {path for path in RPCS if path.startswith(data)}
     assert set(slow_requests._REQUESTS) == served - cheap
+
+
+def test_every_method_of_the_proto_files_has_a_row_of_its_kind() -> None:
+    kinds = {"UNARY": "unary", "SERVER_STREAM": "server_stream", "BIDI": "bidi_stream"}
+    declared = {path: row.kind for path, row in rpc_table(has_handling=False).items()}
+    assert {path: kinds[rpc.kind.name] for path, rpc in RPCS.items()} == declared
+
+
+def test_the_methods_that_the_member_answers_itself_differ_in_their_bare_names() -> None:
+    names = [path.rpartition("/")[2] for path, rpc in RPCS.items() if rpc.answered_by]
+    assert len(set(names)) == len(names)

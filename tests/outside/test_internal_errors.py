@@ -97,11 +97,11 @@ class Planted(Member):
 DELETE = ("grpc", "/etcdserverpb.KV/DeleteRange", b"\x0a\x01k")
 RANGE = ("http", "client", "/v3/kv/range", '{"key":"aw=="}')
 CASES = [
-    ("grpc", "net.etcd.decode:delete_command", DELETE, OF_GRPC),
+    ("grpc", "net.pb.decode:delete_command", DELETE, OF_GRPC),
     ("grpc", "net.etcd.encode:Encoder.answer", DELETE, OF_GRPC),
     ("grpc", "net.http2.request:RequestReader.request", DELETE, CLOSED),
     ("grpc", "server.doctor.service:to_json", ("grpc", "/trinepb.Doctor/Examine"), OF_GRPC),
-    ("gateway", "net.etcd.decode:range_query", RANGE, OF_RPC),
+    ("gateway", "net.pb.decode:range_query", RANGE, OF_RPC),
     ("gateway", "net.gateway.body:next_message", RANGE, OF_RPC),
     ("gateway", "net.gateway.body:Body.only", (*RANGE[:3], LONG), OF_RPC),
     ("gateway", "net.gateway.exchange:text_of", RANGE, OF_RPC),

@@ -16,9 +16,9 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.full
 
 WITHOUT_CHECKS = """
-from net.etcd import auth, cluster, services
+from net.etcd import auth, cluster, handlers
 from server.main import cli
-auth.NAME_BYTES_MAX, cluster._peer_urls, services.AlarmKind = 1 << 20, tuple, [255]
+auth.NAME_BYTES_MAX, cluster._peer_urls, handlers.AlarmKind = 1 << 20, tuple, [255]
 cli.main()
 """
 NAME = "\0\x1b\n\"'<\\\U0010ffff" + "n" * 40_000

@@ -18,9 +18,13 @@ from typing import Any, Final, NewType
 
 import pytest
 
+from core.node import Node
 from core.old_paths import MODULES, NAMES
+from net.etcd.services import Services
+from net.observe.metrics import Metrics
 from tests.released.checkout import COMMITS
 from tests.released.names import SIGNATURES, read
+from tests.support.long_packs import new_node
 
 TOLD_BY_TYPE: Final = {("HashJob", "key"): "keys"}
 """Two releases have these parameters at one position. `test_adapters.py` passes both there."""
@@ -97,11 +101,21 @@ def attribute_of(owner: Any, name: str) -> Any:
         value = getattr(owner, name)
         if isinstance(value, property) and isinstance(value.fget, attrgetter):
             (new,) = value.fget.__reduce__()[1]
-            return attribute_of(owner, new)
+            part, _, new = new.rpartition(".")
+            return attribute_of(type(attrgetter(part)(example(owner))) if part else owner, new)
         return value
     if not any(name in stored_by(base) for base in owner.__mro__):
         raise AttributeError(name)
     return None
+
+
+@cache
+def example(owner: type) -> object:
+    """Return an object of a class that has handed attributes to its parts."""
+    if issubclass(owner, Services):
+        return Services(Metrics(), None, txn_ops_max=1, watch_jitter_ms_max=0)
+    assert owner is Node
+    return new_node()
 
 
 @cache
@@ -121,6 +135,8 @@ def unfit(released: str, function: Any, renamed: dict[str, str]) -> Iterator[str
     before = [each.rstrip("=") for each in released.strip("()").split(",") if each]
     has_default = [each.endswith("=") for each in released.strip("()").split(",")]
     names = [renamed.get(each, each).lstrip("/") for each in before]
+    if names[:1] == ["self"]:
+        names[:1] = positions[:1]  # An adapter may name its object otherwise.
     may_be_positional = True
     for position, name in enumerate(names):
         placed = TOLD_BY_TYPE.get((getattr(function, "__name__", ""), name), name)

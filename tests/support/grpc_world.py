@@ -16,7 +16,7 @@ from google.protobuf.message_factory import GetMessageClass
 from core.model.members import Member
 from core.mvcc.state import put_member
 from core.node import NodeConfig
-from net.backup.saving import here
+from net.backup.saving import save_in_process
 from net.disk import RealDisk
 from net.etcd.cluster import Cluster
 from net.etcd.encode import Encoder
@@ -133,7 +133,7 @@ class GrpcWorld:
             SILENT,
             disk=RealDisk(),
             directory=str(directory),
-            saving=here,
+            saving=save_in_process,
             build=build,
         )
         self.services = Services(

@@ -43,7 +43,7 @@ class UserWorld(WireWorld):
         auth = self._auth
         while True:
             enabled = self.node.state.auth.enabled
-            self._services.credentials = auth.credentials if enabled else None
+            self._services.users.credentials = auth.credentials if enabled else None
             super()._settle()
             jobs, inputs = auth.passwords.take(), auth.inputs
             auth.inputs = []

@@ -21,7 +21,7 @@ ELECTION = "/v3electionpb.Election/"
 def world(tmp_path: Path) -> Iterator[GrpcWorld]:
     world = GrpcWorld(tmp_path)
     yield world
-    assert world.services._series == {}
+    assert world.services.calls.series == {}
     world.close()
 
 

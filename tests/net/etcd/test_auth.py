@@ -11,8 +11,8 @@ from core.events.inputs import Committed
 from core.model.codec import ProposalId, Proposed
 from net.etcd.jwt_settings import JwtSettings
 from net.etcd.jwt_tokens import JwtTokens
-from net.etcd.passwords import hash_of, is_right
 from net.observe.telemetry import Logger, Sink
+from net.passwords import hash_of, is_right
 from net.pb import auth_pb2, lock_pb2, rpc_pb2
 from tests.support.grpc_world import (
     AUTH,

@@ -167,7 +167,7 @@ def test_a_request_is_freed_without_a_collector(
         kind(world, client)
     assert calls_alive() == before, "calls without a client"
     assert no_collector() == 0, "cycles"
-    assert world.services.watch_calls == {}
+    assert world.services.calls.watches == {}
     assert world.inner.node.hub.streams == {}
     assert client.connection.streams == {}
 

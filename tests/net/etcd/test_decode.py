@@ -6,8 +6,7 @@ import pytest
 from google.protobuf.message import DecodeError, Message
 
 from core.model.operations import Compare, DeleteRange, Put, Range, Txn
-from net.etcd import decode
-from net.pb import rpc_pb2 as pb
+from net.pb import decode, rpc_pb2 as pb
 from tests.support.arbitrary_messages import arbitrary
 
 UNKNOWN_FIELDS = b"\xfa\x3e\x03new" + b"\xf0\x3e\x07" + b"\xfd\x3e\1\2\3\4"

@@ -13,9 +13,8 @@ from hypothesis import given, strategies as st
 
 from core.model.checks import check_put, check_txn
 from core.model.operations import Put, Txn, is_readonly
-from net.etcd import decode
 from net.etcd.fast_decode import decode_put, decode_txn
-from net.pb import rpc_pb2 as pb
+from net.pb import decode, rpc_pb2 as pb
 from tests.support.samples import sample
 
 KEYS = (b"k", b"/registry/pods/default/pod-000123", b"\x12" * 9, b"n" * 110, b"n" * 124, b"n" * 200)

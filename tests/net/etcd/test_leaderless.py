@@ -86,7 +86,7 @@ def test_a_member_that_leaves_ends_a_watch_of_its_health(world: GrpcWorld) -> No
     world.port.leave()
     world.settle()
     assert client.streams[stream].status == (STOPPED.code, STOPPED.text)
-    assert world.services.stream_calls == {}
+    assert world.services.calls.streams == {}
 
 
 def test_leases_are_listed_by_the_member_itself(world: GrpcWorld) -> None:

@@ -21,7 +21,7 @@ def test_watches_and_renewals_end_and_a_put_under_way_is_answered(tmp_path: Path
     assert client.streams[watch].status == STOPPED
     assert client.streams[renewals].status == STOPPED
     assert client.streams[writing].status == (0, "")
-    assert (world.services.watch_calls, world.services.keepalive_calls) == ({}, {})
+    assert (world.services.calls.watches, world.services.calls.keepalives) == ({}, {})
     assert world.inner.node.hub.streams == {}
     world.close()
 

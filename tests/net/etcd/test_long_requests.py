@@ -8,8 +8,7 @@ from core.auth.commands import AuthDisable
 from core.model import limits
 from core.model.codec import encode
 from core.model.operations import AuthenticatedCommand
-from net.etcd import decode
-from net.pb import auth_pb2, rpc_pb2 as pb
+from net.pb import auth_pb2, decode, rpc_pb2 as pb
 from tests.net.etcd.test_auth import BAD_TOKEN, DENIED, NO_USER, log_in, root, world
 from tests.support.grpc_world import AUTH, CLUSTER, KV, Client, GrpcWorld
 

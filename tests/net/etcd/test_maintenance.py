@@ -14,7 +14,7 @@ from core.model.errors import DOWNGRADE_UNSUPPORTED
 from core.model.incremental import Steps
 from core.mvcc.quota import EMPTY_BYTES
 from net.backup import snapshot
-from net.backup.saving import Saving, SavingFailed, here
+from net.backup.saving import Saving, SavingFailed, save_in_process
 from net.backup.snapshot import restore
 from net.disk import Disk, DiskFull, RealDisk
 from net.etcd.maintenance import (
@@ -314,7 +314,7 @@ def test_a_snapshot_of_a_store_that_was_replaced_meanwhile_is_made_of_the_new_on
     world: GrpcWorld,
 ) -> None:
     def closed(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
-        world.maintenance._saving = here
+        world.maintenance._saving = save_in_process
         return failing(StoreClosed(path))(store, disk, path)
 
     world.maintenance._saving = closed

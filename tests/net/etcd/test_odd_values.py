@@ -6,7 +6,7 @@ import pytest
 
 from core.events.inputs import CommandReceived
 from core.model.operations import AlarmSet
-from net.etcd import services
+from net.etcd import services, user_checks
 from net.etcd.calls import Hidden
 from net.etcd.login import NAME_BYTES_MAX
 from net.etcd.login_queue import ALL_WAITING_MAX, AT_ONCE_MAX, WAITING_MAX, LoginQueue, Source
@@ -102,7 +102,7 @@ def test_a_held_request_that_is_no_protobuf_can_be_cancelled(with_users):
 
 @pytest.mark.parametrize(("limit", "value"), [("HELD_MAX", 2), ("HELD_BYTES_MAX", 15_000)])
 def test_requests_that_wait_for_a_login_are_bounded(with_users, monkeypatch, limit, value):
-    monkeypatch.setattr(services, limit, value)
+    monkeypatch.setattr(user_checks, limit, value)
     client = with_users.connect()
     client.token = "x.999999999"
     for _ in range(2):

@@ -179,7 +179,7 @@ def test_a_watch_goes_on_when_its_client_has_said_all(world: GrpcWorld, client: 
     assert not client.streams[stream].is_over
     client.reset(stream)
     world.settle()
-    assert (world.services.watch_calls, world.inner.node.hub.streams) == ({}, {})
+    assert (world.services.calls.watches, world.inner.node.hub.streams) == ({}, {})
 
 
 def test_a_watch_takes_filters_and_prev_kv_from_the_wire(world: GrpcWorld, client: Client) -> None:
@@ -331,7 +331,7 @@ def test_bytes_that_are_no_message_end_a_stream(
     client.send(stream, b"\xff\xff")
     world.settle()
     assert client.streams[stream].status[0] == INTERNAL
-    assert world.services.watch_calls == {}
+    assert world.services.calls.watches == {}
     assert world.inner.node.hub.streams == {}
 
 

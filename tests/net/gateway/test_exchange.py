@@ -128,7 +128,7 @@ def test_a_client_that_is_lost_gets_nothing_more(asking: Asking) -> None:
     asking.world.connect().call("/etcdserverpb.KV/Put", put(b"\0"))
     asking.settle()
     assert (answer.body.count(b"\n"), answer.is_whole) == (1, False)
-    assert asking.world.services.watch_calls == {}
+    assert asking.world.services.calls.watches == {}
 
 
 def test_a_long_answer_that_is_dropped_ends_with_an_error(asking: Asking) -> None:
@@ -156,7 +156,7 @@ def test_json_with_too_many_values_is_refused(asking: Asking, path: str, limit: 
     exchange.receive(listing(limit))
     exchange.received()
     asking.settle()
-    assert (answer.status, asking.world.services.watch_calls) == (429, {})
+    assert (answer.status, asking.world.services.calls.watches) == (429, {})
     assert f'"message":"the JSON has more than {limit} values"'.encode() in answer.body
 
 
@@ -167,7 +167,7 @@ def test_json_with_too_many_values_is_refused(asking: Asking, path: str, limit: 
 )  # fmt: skip
 def test_a_long_body_is_not_parsed_without_a_user(asking: Asking, token, status, text) -> None:
     world = asking.world
-    world.services.credentials = world.maintenance.auth.credentials
+    world.services.users.credentials = world.maintenance.auth.credentials
     exchange, answer = asking.begin("/v3/kv/range")
     exchange.headers = {b"token": token} if token else {}
     exchange.receive(listing(3_000)[:-1] + b"malformed")

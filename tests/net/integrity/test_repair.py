@@ -11,7 +11,7 @@ import pytest
 
 from core.model.incremental import IncrementalJob
 from core.model.operations import Compact, Put
-from net.backup.saving import beside, here
+from net.backup.saving import save_in_process, save_in_subprocess
 from net.integrity.repair import Phase
 from net.store.check import check
 from net.store.errors import StoreDamaged
@@ -59,8 +59,12 @@ def test_writes_and_a_compaction_go_on_during_a_repair(tmp_path: Path, is_encryp
 COPIES = {
     "for a follower": lambda store, path: IncrementalJob(store.copying(path)).whole(),
     "in Trine's format": lambda store, path: store.backup(path),
-    "in etcd's format": lambda store, path: IncrementalJob(here(store, store.disk, path)).whole(),
-    "by a process": lambda store, path: IncrementalJob(beside(store, store.disk, path)).whole(),
+    "in etcd's format": lambda store, path: IncrementalJob(
+        save_in_process(store, store.disk, path)
+    ).whole(),
+    "by a process": lambda store, path: IncrementalJob(
+        save_in_subprocess(store, store.disk, path)
+    ).whole(),
     "to defragment": lambda store, _: store.vacuum_into(2),
 }
 

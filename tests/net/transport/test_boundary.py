@@ -9,7 +9,7 @@ from core.model import checks
 from core.model.operations import Txn
 from core.mvcc.state import State
 from net.concurrency import locks
-from net.etcd import auth, login, maintenance, services
+from net.etcd import auth, handlers, login, maintenance
 from net.etcd.encode import Encoder
 from net.etcd.login_queue import AT_ONCE_MAX
 from net.journal import Journal
@@ -134,7 +134,7 @@ def test_an_aborted_lock_leaves_no_watch_and_no_call(world, monkeypatch, place):
     monkeypatch.setattr(*place, raising)
     assert client.refused("/v3lockpb.Lock/Lock", request) == INTERNAL
     world.settle()
-    assert (world.services._series, world.inner.node.hub.watcher_count) == ({}, 0)
+    assert (world.services.calls.series, world.inner.node.hub.watcher_count) == ({}, 0)
 
 
 def grant(client, lease_id):
@@ -156,7 +156,7 @@ def root(world):
 
 def test_an_aborted_request_leaves_nothing_for_the_core(world, root, monkeypatch):
     method = world.services.methods[b"/etcdserverpb.KV/Put"][1]
-    monkeypatch.setattr(method, "begin", lambda *given: raising(services.Services.put(*given)))
+    monkeypatch.setattr(method, "begin", lambda *given: raising(handlers.put(*given)))
     stream_id = root.begin(KV + "Put")
     root.send(stream_id, put(b"k"), ended=True)
     assert world.services.inputs == []

@@ -6,6 +6,19 @@ unmarshal.
 
 from operator import attrgetter
 
+from core.auth.commands import (
+    NOT_GIVEN,
+    AuthChange,
+    AuthDisable,
+    AuthEnable,
+    RoleAdd,
+    RoleDelete,
+    RoleGrantPermission,
+    RoleRevokePermission,
+    UserDelete,
+    UserGrantRole,
+    UserRevokeRole,
+)
 from core.model.operations import (
     Compare,
     DeleteRange,
@@ -15,7 +28,7 @@ from core.model.operations import (
     Txn,
 )
 from core.model.tuples import new
-from net.pb import rpc_pb2 as pb
+from net.pb import auth_pb2, rpc_pb2 as pb
 
 _RANGE_FIELDS = attrgetter(
     "key", "range_end", "limit", "revision", "sort_order", "sort_target", "serializable",
@@ -101,6 +114,37 @@ def _operation(message: pb.RequestOp) -> Operation:
     if kind == "request_txn":
         return txn_command(message.request_txn)
     return None  # type: ignore[return-value]  # refused by core.model.checks before it goes further
+
+
+def change_of(name: str, message: bytes) -> AuthChange:
+    """Return the command of an Auth method that takes no password."""
+    match name:
+        case "AuthEnable":
+            return AuthEnable()
+        case "AuthDisable":
+            return AuthDisable()
+        case "UserDelete":
+            return UserDelete(auth_pb2.AuthUserDeleteRequest.FromString(message).name)
+        case "UserGrantRole":
+            grant = auth_pb2.AuthUserGrantRoleRequest.FromString(message)
+            return UserGrantRole(grant.user, grant.role)
+        case "UserRevokeRole":
+            revoke = auth_pb2.AuthUserRevokeRoleRequest.FromString(message)
+            return UserRevokeRole(revoke.name, revoke.role)
+        case "RoleAdd":
+            return RoleAdd(auth_pb2.AuthRoleAddRequest.FromString(message).name)
+        case "RoleDelete":
+            return RoleDelete(auth_pb2.AuthRoleDeleteRequest.FromString(message).role)
+        case "RoleGrantPermission":
+            request = auth_pb2.AuthRoleGrantPermissionRequest.FromString(message)
+            given = request.perm
+            kind = given.permType if request.HasField("perm") else NOT_GIVEN
+            return RoleGrantPermission(request.name, kind, given.key, given.range_end)
+        case "RoleRevokePermission":
+            taken = auth_pb2.AuthRoleRevokePermissionRequest.FromString(message)
+            return RoleRevokePermission(taken.role, taken.key, taken.range_end)
+        case _:
+            raise AssertionError(f"INV-METHOD-KNOWN: {name}")
 
 
 def message_of(write: Put | Txn) -> bytes:

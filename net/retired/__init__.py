@@ -1,0 +1,1 @@
+"""Adapters and copies for the names of earlier releases. No live code imports them."""
