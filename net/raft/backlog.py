@@ -24,7 +24,7 @@ from net.raft.replicator import Entry
 
 PATIENCE_MS = 30_000
 BACKLOG_BYTES_MIN = 1 << 30
-"""A member allows a backlog as large as its quota, since a transfer grows with that; or this."""
+"""Lower bound of a member's limit. The limit is its quota, since a transfer grows with that."""
 
 
 class StoredLog(Protocol):
@@ -86,18 +86,18 @@ class Backlog:
         hold.is_in_transfer = True
         return max(hold.index, min(index, self.stored.first_index - 1))
 
-    def transfer_ended(self, member: int, *, well: bool) -> None:
+    def transfer_ended(self, member: int, *, succeeded: bool) -> None:
         """Note the end of a transfer. Transfers that fail again and again are no progress."""
         if (hold := self._holds.get(member)) is not None:
             hold.is_in_transfer = False
-            if well or hold.ends_ms is None:
+            if succeeded or hold.ends_ms is None:
                 hold.ends_ms = self.replica.now_ms + PATIENCE_MS
 
     def release(self) -> None:
         """End all holds."""
         self._holds.clear()
 
-    def droppable(self, upto: int, cut_bytes: int, book: Mapping[int, Progress]) -> int:
+    def droppable(self, upto: int, cut_bytes: int, progress: Mapping[int, Progress]) -> int:
         """Note that the log in memory was cut up to an index; return how far the journal may be."""
         holds, cuts, now_ms = self._holds, self._cuts, self.replica.now_ms
         if cut_bytes:
@@ -105,7 +105,7 @@ class Backlog:
         if holds and self.stored is not None and not self.stored.may_grow():
             self.release()
         for member, hold in list(holds.items()):
-            match = book[member].match
+            match = progress[member].match
             if match > hold.index:
                 hold.index, hold.is_in_transfer, hold.ends_ms = match, False, now_ms + PATIENCE_MS
             held_bytes = sum(size for index, size in cuts if index > hold.index)
@@ -136,7 +136,7 @@ class Backlog:
             del self._holds[follower.number]
             return
         self._append(follower, [Entry(*each) for each in read])
-        follower.wants_snapshot = follower.next <= base_index
+        follower.compare_with_log(base_index)
 
     def beat(self, follower: Progress) -> None:
         """Send a heartbeat to a follower that it `serves`; it follows the entries in flight."""
@@ -145,13 +145,11 @@ class Backlog:
     def _append(self, follower: Progress, entries: Sequence[Entry]) -> None:
         assert self.stored is not None, "only a stored log serves"
         replica, previous = self.replica, follower.next - 1
-        packed, commit = encode_entries(entries), replica.decisions.commit
-        follower.stamp += 1
+        packed, commit = encode_entries(entries), replica.known_commit
+        follower.record_message(replica.now_ms, commit)
         if entries:
             follower.next += len(entries)
             follower.record_sent(len(packed))
-        follower.commit_sent, follower.sent_ms, follower.held_ms = commit, replica.now_ms, 0
-        follower.must_send = False
         term = self.stored.term_at(Index(previous))
         head = (replica.term, previous, term, commit, follower.stamp)
         replica.out.messages.append((follower.number, encode_append(head, len(entries), packed), 0))
@@ -160,7 +158,7 @@ class Backlog:
 def newest(
     base: tuple[int, int], entries: Iterable[Entry], *, applied: int, size_bytes: int
 ) -> tuple[tuple[int, int], Iterable[Entry]]:
-    """Return base and entries of a log to start with: no more applied ones than fit the size.
+    """Return base and entries to start with; applied entries are dropped until all fit the size.
 
     So a start does not load a backlog into memory.
     """

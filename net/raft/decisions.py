@@ -1,10 +1,10 @@
-"""The interface between the engine and its Raft decisions.
+"""The decisions of Raft that another implementation may make in place of the engine's own.
 
     which candidate to vote for; whether a candidate has enough votes; the commit index;
     when a leader without a quorum steps down; which entries to send next
 
-`net.raft.rules` implements them; `net.raft.pysyncobj.wrapped` has pysyncobj decide. Both work on
-the log, term, vote and followers that the engine's other parts share.
+`net.raft.pysyncobj.wrapped` has pysyncobj make them, on the engine's log, term, vote and followers.
+`net.raft.delegation` calls it. Trine's own engine has these rules in Leader, Follower and Votes.
 """
 
 from collections.abc import Sequence
@@ -30,11 +30,11 @@ class RaftDecisions(Protocol):
     # In any role.
 
     def follow(self, peer: int, term: int) -> None:
-        """Become a follower in `term`, which is not behind the current one."""
+        """Become a follower in `term`. The engine instead sets the term, and calls `resign`."""
         ...
 
     def resign(self) -> None:
-        """Become a follower in the same term. The log may have changed since the last call."""
+        """Become a follower. Term and log may have changed since the last call."""
         ...
 
     # As a follower.

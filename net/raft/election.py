@@ -32,6 +32,14 @@ class ElectionTimer:
     pre_vote_term: int = 0
     """The term of the PreVote round under way; 0 for none."""
     _supporters: set[int] = field(factory=set[int])
+    is_started: bool = field(default=False, init=False)
+
+    def start(self, now_ms: int, delay_ms: int | None) -> None:
+        """Start the timer for the first time: with this delay, or (None) as `wait` does."""
+        self.is_started = True
+        self.wait(now_ms)
+        if delay_ms is not None:
+            self.due_ms = now_ms + delay_ms
 
     def wait(self, now_ms: int) -> None:
         """Restart the election timer: at least one election timeout, less than two."""

@@ -6,6 +6,8 @@ changes, the outcome of each forwarded proposal is unknown, and its client gets
 same leader.
 """
 
+from collections.abc import Sequence
+
 from attrs import define, field
 
 from core.model.tuples import new
@@ -17,15 +19,19 @@ from net.raft.messages import (
     AppendEntriesResponse,
     ForwardedProposal,
     ForwardedProposalResponse,
+    Heartbeat,
+    HeartbeatResponse,
     HigherTerm,
     NeedSnapshot,
     ReadIndexRequest,
     ReadIndexResponse,
 )
 from net.raft.replica import Replica
-from net.raft.replicator import Outcome
+from net.raft.replicator import Entry, Outcome
+from net.raft.states import FREE, LEADER
 
 CONTRADICTED_ELECTIONS = 3
+"""Election timeouts after which a leader that contradicts this log proves another history."""
 
 
 def _is_founding(message: AppendEntries) -> bool:
@@ -45,9 +51,9 @@ class Follower:
     replica: Replica
     elections: ElectionTimer
     linked: set[int]
-    _offered: dict[int, None] = field(factory=dict[int, None])
+    _unanswered: dict[int, None] = field(factory=dict[int, None], alias="offered")
     """Tokens of this member's proposals that the leader has not answered."""
-    _taken: dict[int, tuple[int, int]] = field(factory=dict[int, tuple[int, int]])
+    _appended: dict[int, tuple[int, int]] = field(factory=dict[int, tuple[int, int]], alias="taken")
     """This member's proposals in the leader's log: index -> (term, token)."""
     _reads: dict[int, None] = field(factory=dict[int, None])
     """Tokens of this member's ReadIndex requests that the leader has not answered."""
@@ -58,70 +64,116 @@ class Follower:
     rival: int = field(default=0, kw_only=True)
     """The member that last contradicted this one, or led in a term that has another leader."""
     _contradiction: tuple[int, int, int] | None = None
-    """The leader that claims so: (member, term, since when in ms)."""
+    """A leader whose log lacks a committed entry: (member, term, since when in ms)."""
     _acked: tuple[int, int, int] = (0, 0, 0)
     """The last acknowledgement on this link: (term, up to where the logs match, when in ms)."""
 
+    def begin(self) -> None:
+        """Begin to follow, in a new term or role. The log may have been replaced by a snapshot."""
+
     # Entries.
 
-    def append(self, peer: int, message: AppendEntries) -> None:
-        """Handle an AppendEntries, whose term is not behind this member's."""
-        replica, log = self.replica, self.replica.log
-        decisions = replica.decisions
+    def admits(self, peer: int, message: AppendEntries) -> bool:
+        """Whether to follow the sender of an AppendEntries, whose term is not behind this member's.
+
+        If not, the message is dropped without an answer, and does not raise the term.
+        """
+        replica = self.replica
         if peer != replica.leader and replica.leader and message.term == replica.term:
             # INV-ONE-LEADER-PER-TERM: a voter has lost its vote with its disk, or a copy leads.
             self.refused += 1
             self.rival = peer
-            return
-        room = replica.room
-        if room.is_limited and not self._may_hold(message):
-            return
-        is_known = replica.membership.is_known or _is_founding(message)
-        matches = log.matches(message.previous, message.previous_term)
-        fresh = log.fresh_of(message.entries if matches else ())
-        truncates = bool(fresh) and fresh[0].index <= log.last_index
-        differs_at = fresh[0].index if truncates else 0 if matches else message.previous
-        if differs_at and differs_at <= max(decisions.commit, replica.commit):
+            return False
+        if replica.room.is_limited and not self._may_hold(message):
+            return False
+        matches = replica.log.matches(message.previous, message.previous_term)
+        if self._contradicts_commit(message, matches=matches):
             # INV-LOG-MATCHES: a correct leader's log has everything that is committed. The sender
             # is faulty or has lost data. It is not followed, and no entry is dropped here.
-            self.refused += 1
             if replica.leader == peer:
-                replica.leader = 0
-            self.note_contradiction(peer, message.term)
-            return
-        if self._contradiction is not None:
-            if matches and message.previous + len(message.entries) >= replica.commit:
-                self._contradiction = None  # Both logs are equal up to this member's commit index.
-            elif self._contradiction[:2] == (peer, message.term):
-                # Without an answer it goes on to send what lies behind this log.
-                self.refused += 1
-                self.note_contradiction(peer, message.term)
-                return
+                self.lose_leader()
+        elif self._contradiction is None:
+            return True
+        elif matches and message.previous + len(message.entries) >= replica.commit:
+            self._contradiction = None  # Both logs are equal up to this member's commit index.
+            return True
+        elif self._contradiction[:2] != (peer, message.term):
+            return True
+        # A leader that got no answer to a contradiction goes on to send what lies behind this log.
+        self.refused += 1
+        self.note_contradiction(peer, message.term)
+        return False
+
+    def _contradicts_commit(self, message: AppendEntries, *, matches: bool) -> bool:
+        """Whether the sender's log differs from this one at a committed index."""
+        log, commit = self.replica.log, self.replica.known_commit
+        if not matches:
+            return 0 < message.previous <= commit
+        if message.previous >= commit:
+            return False
+        fresh = log.fresh_of(message.entries)
+        return bool(fresh) and fresh[0].index <= commit
+
+    def append(self, peer: int, message: AppendEntries) -> None:
+        """Handle an AppendEntries of this member's leader, and answer it."""
+        replica, log, room = self.replica, self.replica.log, self.replica.room
         self.elections.heard(replica.now_ms)
+        is_known = replica.membership.is_known or _is_founding(message)
+        matches = log.matches(message.previous, message.previous_term)
         if replica.installing or not is_known or not matches:
-            self._refers_back(peer, message, is_known=is_known)
+            self._reject(peer, message, is_known=is_known)
             return
+        fresh = log.fresh_of(message.entries)
         matched = max(message.previous + len(message.entries), replica.commit)
-        if truncates:
+        if fresh and fresh[0].index <= log.last_index:
             replica.membership.truncated(fresh[0].index)
-        decisions.append(peer, message, fresh, matched=matched)
+        self.store(peer, message, fresh, matched=matched)
         for entry in fresh:
             replica.membership.appended(entry)
-        if room.is_held:
+        is_held = room.is_held
+        if is_held:
             room.held_bytes += sum(len(entry.payload) for entry in fresh)
-        replica.leader = peer
         settled = min(matched, log.durable)
         if message.entries or self._is_news(message.term, matched):
-            told = NO_ROOM if room.is_lacking else 0
-            if not fresh or room.is_held:
+            flag = 0 if room.space is FREE else NO_ROOM
+            if not fresh or is_held:
                 # A heartbeat must not wait for a slow disk: acknowledge what is durable already.
                 replica.send(
-                    peer, AppendEntriesResponse(message.term, settled, False, message.stamp, told)
+                    peer, AppendEntriesResponse(message.term, settled, False, message.stamp, flag)
                 )
-            if settled < matched and not room.is_held:
-                ack = (message.term, matched, False, message.stamp, told)
+            if settled < matched and not is_held:
+                ack = (message.term, matched, False, message.stamp, flag)
                 replica.send(peer, new(AppendEntriesResponse, ack), matched)
             self._acked = message.term, matched, replica.now_ms
+
+    def store(
+        self, peer: int, message: AppendEntries, fresh: Sequence[Entry], *, matched: int
+    ) -> None:
+        """Replace the log from the first of `fresh` on, and take over the leader's commit index.
+
+        That moves no further than `matched`, up to where both logs are then equal.
+        """
+        replica, log = self.replica, self.replica.log
+        if fresh and fresh[0].index <= log.last_index:
+            log.truncate_from(fresh[0].index)
+        for entry in fresh:
+            log.append(entry)
+        commit = min(message.commit, matched)
+        if commit > replica.known_commit:
+            replica.known_commit = commit
+
+    def acknowledge_snapshot(self, index: int) -> None:
+        """Tell the leader, if one is known, that a snapshot up to `index` is installed."""
+        replica = self.replica
+        if replica.leader:
+            replica.send(replica.leader, AppendEntriesResponse(replica.term, index, False, 0))
+
+    def confirm_leader(self, peer: int, message: Heartbeat) -> None:
+        """Confirm a leader's ReadIndex round, if it is of this member's term."""
+        if message.term == self.replica.term:
+            self.replica.send(peer, HeartbeatResponse(message.term, message.round))
+        else:
+            self.reject_older_term(peer)
 
     def _may_hold(self, message: AppendEntries) -> bool:
         """Whether memory has room for entries that wait for the disk; if not, follow no leader.
@@ -134,7 +186,8 @@ class Follower:
         size_bytes = sum(len(entry.payload) for entry in message.entries)
         if not room.takes(size_bytes, durable=replica.log.durable):
             self.elections.heard(replica.now_ms)
-            replica.leader = 0
+            if replica.role is not LEADER:
+                self.lose_leader()
             return False
         return True
 
@@ -153,16 +206,14 @@ class Follower:
             self.is_contradicted, self.rival = True, peer
 
     def forget_rival(self, peer: int) -> None:
-        """Forget what came over a link that has closed: the next greeting judges that member."""
+        """Forget a rival whose link closed or is new: its next greeting is checked anew."""
         if peer == self.rival:
             self.is_contradicted, self.rival = False, 0
 
-    def _refers_back(self, peer: int, message: AppendEntries, *, is_known: bool) -> None:
-        """Follow the leader but reject its entries, with a hint where the logs may match."""
+    def _reject(self, peer: int, message: AppendEntries, *, is_known: bool) -> None:
+        """Reject the leader's entries, with a hint where the logs may match."""
         replica, log = self.replica, self.replica.log
         self._acked = (0, 0, 0)
-        replica.decisions.follow(peer, message.term)
-        replica.leader = peer
         if replica.installing:
             replica.send(peer, AppendEntriesResponse(message.term, 0, False, message.stamp))
         elif not is_known and not message.previous:
@@ -181,9 +232,9 @@ class Follower:
         Not if the same was acknowledged less than half a heartbeat interval ago: that saves two of
         the six messages of a lone command. Heartbeats are further apart, and each is answered.
         """
-        its_term, told, at_ms = self._acked
+        its_term, index, at_ms = self._acked
         again_ms = at_ms + self.replica.config.timing.heartbeat_ms // 2
-        return (its_term, told) != (term, matched) or self.replica.now_ms >= again_ms
+        return (its_term, index) != (term, matched) or self.replica.now_ms >= again_ms
 
     # Forwarding.
 
@@ -193,7 +244,7 @@ class Follower:
         if replica.leader not in self.linked:
             replica.out.resolved.append(Outcome(token, refused=True))
             return
-        self._offered[token] = None
+        self._unanswered[token] = None
         replica.send(replica.leader, ForwardedProposal(replica.term, token, payload))
 
     def read(self, token: int) -> None:
@@ -207,13 +258,13 @@ class Follower:
 
     def proposal_answered(self, message: ForwardedProposalResponse) -> None:
         """Handle the leader's response to a forwarded proposal."""
-        if message.token not in self._offered:
+        if message.token not in self._unanswered:
             return
-        del self._offered[message.token]
+        del self._unanswered[message.token]
         if not message.at:
             self.replica.out.resolved.append(Outcome(message.token, refused=True))
         elif message.at > self.replica.applied:
-            self._taken[message.at] = message.term, message.token
+            self._appended[message.at] = message.term, message.token
 
     def read_index_answered(self, message: ReadIndexResponse) -> None:
         """Handle a ReadIndex response."""
@@ -226,18 +277,19 @@ class Follower:
 
     def applied(self, index: int, term: int) -> None:
         """Handle an applied entry: if a proposal expected this index, its outcome is known now."""
-        if self._taken:
-            its_term, token = self._taken.pop(index, (term, 0))
+        if self._appended:
+            its_term, token = self._appended.pop(index, (term, 0))
             if its_term != term:
                 self.replica.out.resolved.append(Outcome(token, refused=False))
 
     def skipped(self, index: int) -> None:
         """Handle an installed snapshot: the outcome of proposals up to `index` is unknown."""
-        for each in [each for each in self._taken if each <= index]:
-            self.replica.out.resolved.append(Outcome(self._taken.pop(each)[1], refused=False))
+        for each in [each for each in self._appended if each <= index]:
+            self.replica.out.resolved.append(Outcome(self._appended.pop(each)[1], refused=False))
 
     def lose_leader(self) -> None:
-        """End all requests to a leader that changed: proposals are unknown, reads fail."""
+        """Follow no leader. Forwarded proposals end as unknown, and open reads fail."""
+        self.replica.leader = 0
         self.drop_forwarded()
         self.replica.out.read_lost += self._reads
         self._reads.clear()
@@ -245,10 +297,24 @@ class Follower:
     def drop_forwarded(self) -> None:
         """Report an unknown outcome for the proposals that the leader was sent: the link broke."""
         out = self.replica.out
-        out.resolved += [Outcome(token, refused=False) for token in self._offered]
-        out.resolved += [Outcome(token, refused=False) for _, token in self._taken.values()]
-        self._offered.clear()
-        self._taken.clear()
+        out.resolved += [Outcome(token, refused=False) for token in self._unanswered]
+        out.resolved += [Outcome(token, refused=False) for _, token in self._appended.values()]
+        self._unanswered.clear()
+        self._appended.clear()
+
+    def link_changed(self, peer: int, *, is_up: bool) -> None:
+        """Handle a link that was opened or lost. Without its leader's link it campaigns soon."""
+        replica = self.replica
+        (self.linked.add if is_up else self.linked.discard)(peer)
+        self.forget_rival(peer)
+        if replica.role is LEADER:
+            return
+        if is_up:
+            self.leader_relinked(peer)
+        elif peer == replica.leader:
+            self.drop_forwarded()
+            if replica.config.hurries:
+                self.elections.lost_link(replica.now_ms)
 
     def leader_relinked(self, peer: int) -> None:
         """Handle a new link: repeat what may be lost, the next acknowledgement and open reads."""

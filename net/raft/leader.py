@@ -1,7 +1,7 @@
 """The leader's part of an engine: replication, ReadIndex, membership changes, transfer.
 
-`net.raft.rules` decides the commit index, which entries to send next, and when to step down
-(CheckQuorum); this file keeps each follower's progress and the requests that wait for an answer.
+It decides the commit index, which entries each follower is sent next, and whether it still has a
+quorum (CheckQuorum). It keeps each follower's progress and the requests that wait for an answer.
 """
 
 from attrs import Factory, define, field
@@ -26,9 +26,11 @@ from net.raft.messages import (
 from net.raft.progress import Progress
 from net.raft.read_index import ReadIndexClient, ReadIndexRounds
 from net.raft.replica import Replica
-from net.raft.replicator import Change, ChangeKind, ChangeMember, Outcome
+from net.raft.replicator import Change, ChangeKind, ChangeMember, Entry, Outcome
+from net.raft.states import HELD_IN_MEMORY, PROBE, SNAPSHOT
 
 ORDERS_MAX = 4_096
+"""How many forwarded proposals a leader remembers, to recognise one that arrives twice."""
 COMMIT_MS = 2
 """How long a new commit index waits to be sent with the next entries, under steady proposals."""
 ROUND_MS = 5
@@ -50,16 +52,18 @@ class Leader:
     """The part of an engine that leads."""
 
     replica: Replica
-    book: dict[int, Progress]
+    progress: dict[int, Progress] = field(alias="book")
     """Progress of all other members, and of other peers with a link."""
     transfer: LeadershipTransfer | None = None
     backlog: Backlog = field(
         default=Factory(lambda self: Backlog(self.replica), takes_self=True), kw_only=True
     )
-    _rounds: ReadIndexRounds = field(factory=ReadIndexRounds)
+    rounds: ReadIndexRounds = field(factory=ReadIndexRounds)
     _tokens: dict[int, int] = field(factory=dict[int, int])
     """This member's proposals in the log: index -> token."""
-    _orders: dict[tuple[int, int], int] = field(factory=dict[tuple[int, int], int])
+    _forwarded_index: dict[tuple[int, int], int] = field(
+        factory=dict[tuple[int, int], int], alias="orders"
+    )
     """Recently appended forwarded proposals: (member, token) -> index. They may arrive twice."""
     _leaving: dict[int, int] = field(factory=dict[int, int])
     """Removed members that are still to be sent their removal: member -> its index in the log."""
@@ -69,25 +73,33 @@ class Leader:
     """Whether it was sent to just as many voters as a majority needs."""
     _committed_ms: int = 0
     """When an entry was last committed."""
-    _goes_on: bool = False
-    """Whether the last proposal came soon after a commit, as from a client that writes in turn."""
+    _expects_next_proposal: bool = field(default=False, alias="goes_on")
+    """Whether the last proposal came soon after a commit, as those of a sequential writer do."""
     soon_ms: int | None = None
     """The next time for held commit indexes and read rounds, in ms; None without any."""
     _beaten_ms: int = 0
     """When heartbeats were last due; it counts while no follower is connected."""
     _packed: tuple[int, int, bytes] = (0, 0, b"")
     """The entries that were encoded last: first index, count, bytes."""
+    _checked_voters: list[int] | None = field(default=None, init=False)
+    """The voters of the last CheckQuorum; the membership makes a new list for each change."""
+    _quorum_ms: int = field(default=0, init=False)
+    """Until when a majority of them counts as heard."""
 
     # Beginning and end of a term as leader.
 
+    def open_term(self) -> None:
+        """Begin to lead, with an empty entry that commits those of earlier terms (Raft, 5.4.2)."""
+        self.begin()
+        self.append(b"")
+
     def begin(self) -> None:
-        """Begin to lead. The first entry of the term comes next."""
+        """Reset the progress of all followers, before the first entry of a term."""
         replica = self.replica
-        replica.leader = replica.me
         self._packed = (0, 0, b"")
         for member in replica.membership.members:
             self.follower(member)
-        for follower in self.book.values():
+        for follower in self.progress.values():
             follower.begin(replica.now_ms, replica.log.last_index + 1)
 
     def end(self) -> None:
@@ -97,44 +109,45 @@ class Leader:
         self._tokens.clear()
         self._leaving.clear()
         self.backlog.release()
-        for asker in self._rounds.lose():
+        for asker in self.rounds.take_all():
             self._answer_read(asker, 0)
 
-    def linked(self, member: int) -> None:
-        """Handle a member's new link.
+    def link_changed(self, peer: int, *, is_up: bool) -> None:
+        """Handle a link that was opened or lost, in any role: messages in flight are lost."""
+        follower = self.follower(peer)
+        follower.is_linked = is_up
+        follower.has_new_link(self.replica.now_ms)
+        if is_up:
+            self.linked(peer)
+        else:
+            self.leaves(peer)
 
-        It may have restarted, and then counts its tokens from 1 again.
-        """
-        for asked in [asked for asked in self._orders if asked[0] == member]:
-            del self._orders[asked]
+    def linked(self, member: int) -> None:
+        """Forget the tokens of a member with a new link: after a restart it uses them again."""
+        for asked in [asked for asked in self._forwarded_index if asked[0] == member]:
+            del self._forwarded_index[asked]
 
     def leaves(self, member: int) -> None:
         """Stop replicating to a removed member: it knows of its removal, or its link is gone."""
         self._leaving.pop(member, None)
 
-    @property
-    def is_alone(self) -> bool:
-        """Whether no other member gets the log, and no read or transfer is under way."""
-        waits = self._rounds.held or self._rounds.under_way or self.transfer or self.soon_ms
-        return not waits and self.next_deadline_ms() is None
-
-    def _hears(self, member: int) -> bool:
+    def _replicates_to(self, member: int) -> bool:
         return member in self.replica.membership.members or member in self._leaving
 
     def follower(self, member: int) -> Progress:
         """Return a member's progress; a new record, if it has none."""
-        if member not in self.book:
-            self.book[member] = Progress(member)
-        return self.book[member]
+        if member not in self.progress:
+            self.progress[member] = Progress(member)
+        return self.progress[member]
 
-    def hearing(self) -> list[Progress]:
+    def replication_targets(self) -> list[Progress]:
         """Return the progress of the members that receive the log and have a link."""
         members = self.replica.membership.members
-        hearing: list[Progress] = []
-        for number, follower in self.book.items():
+        targets: list[Progress] = []
+        for number, follower in self.progress.items():
             if follower.is_linked and (number in members or number in self._leaving):
-                hearing.append(follower)
-        return hearing
+                targets.append(follower)
+        return targets
 
     def held_by_followers(self) -> int:
         """Return the index up to which a majority without this member has the log durably."""
@@ -143,14 +156,76 @@ class Leader:
         held = sorted(self.follower(each).match for each in voters if each != replica.me)
         return held[-majority] if len(held) >= majority else 0
 
-    # Entries.
+    # Replication.
+
+    def append(self, payload: bytes, change: Change | None = None) -> None:
+        """Append an entry of this term. `change`: what it does to the members, if anything."""
+        log = self.replica.log
+        log.append(Entry(log.last_index + 1, self.replica.term, payload))
+
+    def replicate(self) -> bool:
+        """Move the commit index and send to each follower; return False without a quorum."""
+        replica = self.replica
+        membership = replica.membership
+        is_known = replica.now_ms < self._quorum_ms and membership.voters is self._checked_voters
+        if not (is_known or self._check_quorum()):
+            return False
+        if replica.log.last_index > replica.known_commit:
+            self.advance_commit()
+        for number, follower in self.progress.items():
+            if follower.is_linked and (number in membership.members or number in self._leaving):
+                self._send_due(follower)
+        return True
+
+    def _check_quorum(self) -> bool:
+        """CheckQuorum: whether a majority, with this member, answered in two election timeouts."""
+        replica = self.replica
+        voters = self._checked_voters = replica.membership.voters
+        heard_ms = sorted(
+            replica.now_ms if each == replica.me else self.follower(each).heard_ms
+            for each in voters
+        )
+        last_ms = heard_ms[-replica.membership.majority]
+        self._quorum_ms = last_ms + 2 * replica.config.timing.election_ms
+        return replica.now_ms < self._quorum_ms
+
+    def advance_commit(self) -> None:
+        """Move the commit index to what a majority holds durably, if that entry is of this term."""
+        replica, log, membership = self.replica, self.replica.log, self.replica.membership
+        held: list[int] = []
+        for each in membership.voters:
+            held.append(log.durable if each == replica.me else self.follower(each).match)
+        held.sort()
+        index = held[-membership.majority]
+        if index > replica.known_commit and log.term_at(index) == replica.term:
+            replica.known_commit = index
+
+    def _send_due(self, follower: Progress) -> None:
+        """Send the entries that a follower lacks, as its window allows, or a heartbeat if due."""
+        replica, log = self.replica, self.replica.log
+        now_ms, heartbeat_ms = replica.now_ms, replica.config.timing.heartbeat_ms
+        if follower.heard_ms <= (oldest_ms := now_ms - 5 * heartbeat_ms):
+            follower.expire_in_flight(oldest_ms)
+        is_due = now_ms - follower.sent_ms >= heartbeat_ms
+        if follower.state is SNAPSHOT:
+            if is_due:
+                self.beat(follower)
+            return
+        while follower.next <= log.last_index and not follower.is_full:
+            count = log.count_within(follower.next, replica.config.message_bytes)
+            self.send(follower, follower.next - 1, count)
+            is_due = False
+        is_behind = follower.commit_sent != replica.known_commit
+        needs_commit = is_behind and not follower.is_full and self.must_send(follower)
+        if is_due or follower.state is PROBE or needs_commit:
+            self.send(follower, follower.next - 1, 0)
 
     def send(self, follower: Progress, previous: int, count: int) -> None:
         """Send an AppendEntries: `count` entries after `previous`, with the commit index."""
         replica, log = self.replica, self.replica.log
         packed = b""
-        commit = replica.decisions.commit
-        follower.stamp += 1
+        commit = replica.known_commit
+        follower.record_message(replica.now_ms, commit)
         if count:
             first = previous + 1
             if self._packed[:2] != (first, count):
@@ -159,10 +234,6 @@ class Leader:
             packed = self._packed[2]
             follower.next = first + count
             follower.record_sent(len(packed))
-        follower.commit_sent = commit
-        follower.held_ms = 0
-        follower.sent_ms = replica.now_ms
-        follower.must_send = False
         head = (replica.term, previous, log.term_at(previous), commit, follower.stamp)
         replica.out.messages.append((follower.number, encode_append(head, count, packed), 0))
 
@@ -180,10 +251,10 @@ class Leader:
         It is sent at once where no entries follow, or where a client of the follower waits for it.
         """
         replica = self.replica
-        commit = replica.decisions.commit
+        commit = replica.known_commit
         if follower.commit_sent == commit:
             return False
-        if not self._goes_on or follower.commit_sent < follower.forwarded <= commit:
+        if not self._expects_next_proposal or follower.commit_sent < follower.forwarded <= commit:
             return True
         if not follower.held_ms:
             follower.held_ms = replica.now_ms
@@ -199,7 +270,7 @@ class Leader:
     def acknowledged(self, peer: int, ack: AppendEntriesResponse) -> None:
         """Handle an AppendEntries response of this term."""
         log, follower = self.replica.log, self.follower(peer)
-        if not self._hears(peer) or ack.upto > log.last_index or ack.stamp > follower.stamp:
+        if not self._replicates_to(peer) or ack.upto > log.last_index or ack.stamp > follower.stamp:
             return
         follower.heard_ms = self.replica.now_ms
         follower.record_response(ack.stamp)
@@ -214,31 +285,36 @@ class Leader:
             follower.lacks_room = ack.upto_term == NO_ROOM
             if peer in self._leaving and follower.commit_sent >= self._leaving[peer]:
                 self.leaves(peer)
-        follower.wants_snapshot = follower.next <= log.base_index
+        follower.compare_with_log(log.base_index)
 
     def snapshot_needed(self, peer: int, message: NeedSnapshot) -> None:
         """Handle a member that needs a snapshot, whatever this log holds."""
-        if not self._hears(peer):
+        if not self._replicates_to(peer):
             return
         follower = self.follower(peer)
         follower.heard_ms = self.replica.now_ms
         follower.record_response(message.stamp)
-        follower.wants_snapshot = True
+        follower.become(SNAPSHOT)
+
+    def snapshot_sent(self, peer: int, *, succeeded: bool) -> None:
+        """Handle the end of a snapshot's transfer."""
+        self.follower(peer).snapshot_sent(self.replica.now_ms, succeeded=succeeded)
+        self.backlog.transfer_ended(peer, succeeded=succeeded)
 
     def cut(self) -> None:
         """Handle a cut of the log: members that need entries before it get a snapshot."""
-        for follower in self.book.values():
+        for follower in self.progress.values():
             if follower.next <= self.replica.log.base_index:
-                follower.wants_snapshot = True
+                follower.become(SNAPSHOT)
 
     # Proposals.
 
     def propose(self, token: int, payload: bytes) -> int:
         """Append an entry; return its index."""
         replica = self.replica
-        self._goes_on = replica.now_ms - self._committed_ms <= COMMIT_MS
-        replica.decisions.propose(payload)
-        if replica.room.is_held:
+        self._expects_next_proposal = replica.now_ms - self._committed_ms <= COMMIT_MS
+        self.append(payload)
+        if replica.room.space is HELD_IN_MEMORY:
             replica.room.held_bytes += len(payload)
         index = replica.log.last_index
         if token:
@@ -248,19 +324,19 @@ class Leader:
     def forwarded(self, peer: int, message: ForwardedProposal) -> None:
         """Append a follower's forwarded proposal. It may repeat a refused one, same token."""
         asked = peer, message.token
-        if asked not in self._orders and (index := self._order(message)):
-            self._orders[asked] = index
+        if asked not in self._forwarded_index and (index := self._append_forwarded(message)):
+            self._forwarded_index[asked] = index
             self.follower(peer).forwarded = index
-            if len(self._orders) > ORDERS_MAX:
-                del self._orders[next(iter(self._orders))]
+            if len(self._forwarded_index) > ORDERS_MAX:
+                del self._forwarded_index[next(iter(self._forwarded_index))]
         self.answer(peer, message)
 
     def answer(self, peer: int, message: ForwardedProposal) -> None:
         """Answer a forwarded proposal, as leader or not. A repeated one gets the same answer."""
-        index = self._orders.get((peer, message.token), 0)
+        index = self._forwarded_index.get((peer, message.token), 0)
         self.replica.send(peer, ForwardedProposalResponse(self.replica.term, message.token, index))
 
-    def _order(self, message: ForwardedProposal) -> int:
+    def _append_forwarded(self, message: ForwardedProposal) -> int:
         """Append a forwarded proposal; return its index, or 0 if it is refused."""
         replica = self.replica
         if message.term != replica.term or self.transfer is not None:
@@ -281,9 +357,9 @@ class Leader:
             self.replica.out.resolved.append(Outcome(given.token, refused=True))
 
     def append_change(self, token: int, payload: bytes, change: Change) -> int:
-        """Allow one membership change at a time, after this leader committed in its own term (G11).
+        """Append a membership change; return its index, or 0 if it is refused.
 
-        Return its index, or 0 if it is refused.
+        One change is open at a time, and only after this leader has committed in its own term.
         """
         replica, log = self.replica, self.replica.log
         membership = replica.membership
@@ -300,16 +376,9 @@ class Leader:
             )
         ):
             return 0
-        counts = change.kind is not ChangeKind.ADD_LEARNER and (
-            change.kind not in (ChangeKind.REMOVE, ChangeKind.REPLACE)
-            or membership.votes(change.member)
-        )
-        replica.decisions.change(payload, change, counts=counts)
+        self.append(payload, change)
         index = log.last_index
-        entry = log.entry_at(index)
-        assert entry is not None, "INV-LOG-DENSE"
-        assert entry.payload is payload, "INV-LIBRARY-TAMED: it refuses a change"
-        membership.appended(entry)
+        membership.appended(Entry(index, replica.term, payload))
         follower = self.follower(change.member)
         if change.kind in (ChangeKind.ADD_LEARNER, ChangeKind.ADD_VOTER, ChangeKind.REPLACE):
             follower.begin(replica.now_ms, index)
@@ -344,7 +413,7 @@ class Leader:
 
         They are refused for certain only in a cluster of one: other members may hold them.
         """
-        alone = [*self.replica.membership.members] == [self.replica.me]
+        alone = self.replica.is_only_member
         for index in [index for index in self._tokens if index > keep]:
             self.replica.out.resolved.append(Outcome(self._tokens.pop(index), refused=alone))
 
@@ -352,27 +421,29 @@ class Leader:
 
     def read(self, asker: ReadIndexClient) -> None:
         """Queue a ReadIndex request for the round of this step."""
-        self._rounds.held.append(asker)
+        self.rounds.held.append(asker)
 
     def read_index(self, peer: int, message: ReadIndexRequest) -> None:
         """Queue a follower's ReadIndex request; one of another term fails."""
         if message.term == self.replica.term:
-            self._rounds.held.append(ReadIndexClient(peer, message.token))
+            self.rounds.held.append(ReadIndexClient(peer, message.token))
         else:
             self._answer_read(ReadIndexClient(peer, message.token), 0)
 
     def heartbeat_answered(self, peer: int, message: HeartbeatResponse) -> None:
         """Record that a voter confirmed a ReadIndex round."""
-        self._rounds.confirm(peer, message.round)
+        self.rounds.confirm(peer, message.round)
         self.follower(peer).confirmed = message.round
 
     def begin_rounds(self) -> None:
         """Answer confirmed rounds, and begin new ones once an entry of this term is committed."""
-        replica, rounds = self.replica, self._rounds
-        if not (rounds.held or rounds.begun):
-            return
-        commit = replica.decisions.commit
-        if rounds.held and replica.log.term_at(commit) == replica.term:
+        replica, rounds = self.replica, self.rounds
+        commit = replica.known_commit
+        may_begin = rounds.held and replica.log.term_at(commit) == replica.term
+        if may_begin and not rounds.begun and replica.is_only_member:
+            for asker in rounds.take_all():  # Its own confirmation is a majority.
+                self._answer_read(asker, commit)
+        elif may_begin:
             before = rounds.under_way
             rounds.begin_each(commit, replica.me)
             self._answer_confirmed()
@@ -403,18 +474,18 @@ class Leader:
             asked = sorted(asked, key=lambda each: -each.confirmed)[:needed]
         self._asked_ms = replica.now_ms
         for follower in asked:
-            replica.send(follower.number, Heartbeat(replica.term, self._rounds.under_way))
+            replica.send(follower.number, Heartbeat(replica.term, self.rounds.under_way))
 
     def _answer_confirmed(self) -> None:
         membership = self.replica.membership
-        for asker, index in self._rounds.confirmed(membership.voters, membership.majority):
+        for asker, index in self.rounds.confirmed(membership.voters, membership.majority):
             self._answer_read(asker, index)
 
     def _answer_read(self, asker: ReadIndexClient, index: int) -> None:
         replica = self.replica
         if asker.member != replica.me:
             follower = self.follower(asker.member)
-            if follower.held_ms and follower.commit_sent < index:
+            if index and follower.held_ms and follower.commit_sent < index:
                 # Its client's read waits until the follower knows that this index is committed.
                 self.send(follower, follower.next - 1, 0)
             replica.send(asker.member, ReadIndexResponse(replica.term, asker.token, index))
@@ -425,20 +496,27 @@ class Leader:
 
     # Time.
 
-    def tick(self) -> None:
-        """Advance the commit index; send entries, heartbeats, snapshots and TimeoutNow as due."""
+    def tick(self) -> bool:
+        """Advance the commit index; send entries, heartbeats, snapshots and TimeoutNow as due.
+
+        Return False if the quorum is lost, so that this member must step down.
+        """
         replica = self.replica
         self.soon_ms = None
-        replica.decisions.advance()
-        if not replica.decisions.is_leader:
-            return
+        if not self.replicate():
+            return False
         if self._beaten_ms + replica.config.timing.heartbeat_ms <= replica.now_ms:
             self._beaten_ms = replica.now_ms
-        for follower in self.book.values():
-            if follower.wants_snapshot and follower.is_linked and self._hears(follower.number):
+        for follower in self.progress.values():
+            if (
+                follower.state is SNAPSHOT
+                and follower.is_linked
+                and self._replicates_to(follower.number)
+            ):
                 self._catch_up(follower)
         if self.transfer is not None:
             self._hand_over(self.transfer)
+        return True
 
     def _catch_up(self, follower: Progress) -> None:
         """Send what the log in memory no longer has: entries from the disk, else a snapshot."""
@@ -452,9 +530,9 @@ class Leader:
             replica.out.send_snapshot.append((follower.number, index))
 
     def _next_beat_ms(self) -> int:
-        """Return when the first of `hearing` is due a heartbeat. Makes no list (hot path)."""
+        """Return when the first replication target is due a heartbeat. Makes no list (hot path)."""
         members, oldest_ms = self.replica.membership.members, None
-        for number, follower in self.book.items():
+        for number, follower in self.progress.items():
             if (
                 (oldest_ms is None or follower.sent_ms < oldest_ms)
                 and follower.is_linked
@@ -466,8 +544,7 @@ class Leader:
 
     def next_deadline_ms(self) -> int | None:
         """Return when the next heartbeat is due, in ms; None in a cluster of one."""
-        members = self.replica.membership.members
-        if len(members) == 1 and self.replica.me in members and not self._leaving:
+        if self.replica.is_only_member and not self._leaving:
             return None
         return self._next_beat_ms()
 

@@ -43,7 +43,7 @@ class Membership:
     """The configurations of one log: at its base, and after each later change."""
 
     def __init__(self, members: Configuration, entries: Iterable[Entry]) -> None:
-        self._ground: Configuration = dict(members)
+        self._base: Configuration = dict(members)
         self._changes: list[tuple[int, Configuration]] = []
         self._replacements: list[tuple[int, int]] = []
         """(index, member) of each entry that gives a member's id to another data directory."""
@@ -53,7 +53,7 @@ class Membership:
 
     def _count(self) -> None:
         """Compute members, voters and majority: read in every step, and changed rarely."""
-        members = self._changes[-1][1] if self._changes else self._ground
+        members = self._changes[-1][1] if self._changes else self._base
         self.members = members
         """The newest configuration, committed or not: member id -> whether it votes."""
         self.voters = sorted(each for each, votes in members.items() if votes)
@@ -85,11 +85,18 @@ class Membership:
         """Whether a member votes."""
         return self.members.get(member, False)
 
+    def changes_voters(self, change: Change) -> bool:
+        """Whether a change that fits this configuration adds or takes away a voter."""
+        return self.votes(change.member) or change.kind in (
+            ChangeKind.ADD_VOTER,
+            ChangeKind.PROMOTE,
+        )
+
     def may_vote(self, member: int, commit: int) -> bool:
         """Whether a member votes, or did before a change that is not committed."""
         if self.votes(member) or self.changed_at <= commit:
             return self.votes(member)
-        before = self._changes[-2][1] if len(self._changes) > 1 else self._ground
+        before = self._changes[-2][1] if len(self._changes) > 1 else self._base
         return before.get(member, False)
 
     def appended(self, entry: Entry) -> bool:
@@ -115,13 +122,13 @@ class Membership:
     def cut(self, index: int) -> None:
         """Make the changes up to an index part of the base configuration: they are committed."""
         while self._changes and self._changes[0][0] <= index:
-            self._ground = self._changes.pop(0)[1]
+            self._base = self._changes.pop(0)[1]
         self._replacements = [each for each in self._replacements if each[0] > index]
         self._count()
 
     def restart(self, members: Configuration | None) -> None:
         """Set the base configuration and forget all changes; None keeps the newest known one."""
-        self._ground = dict(self.members if members is None else members)
+        self._base = dict(self.members if members is None else members)
         self._changes.clear()
         self._replacements.clear()
         self._count()

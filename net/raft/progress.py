@@ -1,11 +1,20 @@
 """A leader's progress record of each other member (`Progress` in etcd): match, next, window.
 
-Indexes, stamps and times; no messages.
+Indexes, stamps and times; no messages. `net.raft.states` has the states and their transitions.
 """
 
 from collections import deque
 
 from attrs import define, field
+
+from net.raft.states import (
+    PROBE,
+    PROGRESS_TRANSITIONS,
+    REPLICATE,
+    SNAPSHOT,
+    ProgressState,
+    check_transition,
+)
 
 WINDOW_MESSAGES = 64
 WINDOW_BYTES = 8 << 20
@@ -30,9 +39,9 @@ class Progress:
     stamp: int = 0
     """Stamp of the newest message to it."""
     rewound_at: int = 0
-    """Rejections of messages up to this stamp are stale: `next` was already moved back for them,"""
+    """Newest stamp when `next` was last moved back. Rejections up to it are stale as a rule."""
     rewound_after: int = 0
-    """except those of later messages than this stamp that ask to go further back."""
+    """A rejection with a later stamp than this still counts if it moves `next` further back."""
     sent_ms: int = 0
     """When an AppendEntries was last sent to it."""
     heard_ms: int = 0
@@ -43,10 +52,9 @@ class Progress:
     """Since when a commit index has been held back from it; 0 if it knows the newest."""
     confirmed: int = 0
     """The newest ReadIndex round that it confirmed."""
-    must_send: bool = False
-    """Whether it must be sent an AppendEntries even without entries or a new commit index."""
-    wants_snapshot: bool = False
-    """Whether the log no longer has the entries that it needs."""
+    _starts_in_probe: bool = field(default=False, alias="must_send", repr=False, eq=False)
+    _starts_in_snapshot: bool = field(default=False, alias="wants_snapshot", repr=False, eq=False)
+    state: ProgressState = field(init=False)
     lacks_room: bool = field(default=False, kw_only=True)
     """Whether it reported that its disk has no room: it stores nothing new, and cannot lead."""
     snapshot_ms: int = 0
@@ -58,6 +66,21 @@ class Progress:
     _in_flight_bytes: int = 0
     _rewound_to: int = 0
 
+    def __attrs_post_init__(self) -> None:
+        sending = PROBE if self._starts_in_probe else REPLICATE
+        self.state = SNAPSHOT if self._starts_in_snapshot else sending
+
+    def become(self, state: ProgressState) -> None:
+        """Change the state, as the table allows."""
+        self.state = check_transition(PROGRESS_TRANSITIONS, self.state, state)
+
+    def compare_with_log(self, base_index: int) -> None:
+        """Enter or leave SNAPSHOT, by whether the log after `base_index` has its next entry."""
+        if self.next <= base_index:
+            self.become(SNAPSHOT)
+        elif self.state is SNAPSHOT:
+            self.become(REPLICATE)
+
     def begin(self, now_ms: int, next_index: int) -> None:
         """Reset at the start of a leader's term: assume that the follower holds the whole log."""
         self.match = 0
@@ -66,8 +89,7 @@ class Progress:
         self.rewound_at = self.rewound_after = self.stamp
         self.heard_ms = now_ms
         self.sent_ms = now_ms
-        self.wants_snapshot = False
-        self.must_send = True
+        self.become(PROBE)
         self.snapshot_ms = self.snapshot_index = 0
         self.forget_in_flight()
 
@@ -91,9 +113,16 @@ class Progress:
         elif stamp <= self.rewound_after or goal >= self._rewound_to:
             return False
         self.next = self._rewound_to = goal
-        self.must_send = True
+        self.become(PROBE)
         self.forget_in_flight()
         return True
+
+    def record_message(self, now_ms: int, commit: int) -> None:
+        """Record that an AppendEntries with this commit index is sent; it gets the next stamp."""
+        self.stamp += 1
+        self.commit_sent, self.sent_ms, self.held_ms = commit, now_ms, 0
+        if self.state is PROBE:
+            self.become(REPLICATE)
 
     def record_sent(self, size_bytes: int) -> None:
         """Record that entries of this size were sent with the newest stamp."""
@@ -123,27 +152,28 @@ class Progress:
     def has_new_link(self, now_ms: int) -> None:
         """Handle a new link: messages in flight are lost, and a snapshot may be sent again soon."""
         self.forget_in_flight()
-        self.must_send = True
+        if self.state is not SNAPSHOT:
+            self.become(PROBE)
         self.snapshot_ms = min(self.snapshot_ms, now_ms + SNAPSHOT_AGAIN_MS)
 
     def record_log_end(self, upto: int) -> None:
-        """Note where its log ends, or differs.
+        """Note up to where its log matches, or may match.
 
-        At or behind the last snapshot sent, it has installed that one. If the log was cut past it
-        meanwhile, the next snapshot may be sent at once.
+        If that reaches the last snapshot sent, it has installed that one. If the log was cut past
+        it meanwhile, the next snapshot may be sent at once.
         """
         if 0 < self.snapshot_index <= upto:
             self.snapshot_ms = self.snapshot_index = 0
 
     def asks_snapshot(self, now_ms: int, index: int) -> bool:
         """Whether to send a snapshot at `index` or later now. If so, the next one waits 30 s."""
-        if not self.wants_snapshot or now_ms < self.snapshot_ms:
+        if self.state is not SNAPSHOT or now_ms < self.snapshot_ms:
             return False
         self.snapshot_ms, self.snapshot_index = now_ms + SNAPSHOT_LOST_MS, index
         return True
 
-    def got_snapshot(self, now_ms: int, *, well: bool) -> None:
+    def snapshot_sent(self, now_ms: int, *, succeeded: bool) -> None:
         """Handle the end of sending a snapshot: retry after 1 s, or 10 s if the follower has it."""
         if not self.snapshot_index:
             return  # The member's acknowledgement came first, so there is nothing to wait for.
-        self.snapshot_ms = now_ms + (10 * SNAPSHOT_AGAIN_MS if well else SNAPSHOT_AGAIN_MS)
+        self.snapshot_ms = now_ms + (10 * SNAPSHOT_AGAIN_MS if succeeded else SNAPSHOT_AGAIN_MS)

@@ -74,17 +74,18 @@ class ReadIndexRounds:
         self, voters: Collection[int], majority: int
     ) -> list[tuple[ReadIndexClient, int]]:
         """Remove the rounds that a majority confirmed; return their requests with their indexes."""
-        told: list[tuple[ReadIndexClient, int]] = []
+        confirmed: list[tuple[ReadIndexClient, int]] = []
         for each in list(self.begun):
             begun = self.begun[each]
             if sum(member in begun.confirmed for member in voters) >= majority:
                 del self.begun[each]
-                told += [(asker, begun.index) for asker in begun.askers]
-        return told
+                confirmed += [(asker, begun.index) for asker in begun.askers]
+        return confirmed
 
-    def lose(self) -> list[ReadIndexClient]:
+    def take_all(self) -> list[ReadIndexClient]:
         """Remove all requests and return them."""
-        lost = [asker for each in self.begun.values() for asker in each.askers] + self.held
-        self.begun.clear()
-        self.held = []
-        return lost
+        askers, self.held = self.held, []
+        if self.begun:
+            askers[:0] = [asker for each in self.begun.values() for asker in each.askers]
+            self.begun.clear()
+        return askers

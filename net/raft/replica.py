@@ -9,12 +9,12 @@ from collections.abc import Callable
 from attrs import define, field, frozen
 
 from core.model.tuples import new
-from net.raft.decisions import RaftDecisions
 from net.raft.log import RaftLog
 from net.raft.membership import Membership
 from net.raft.messages import Message, encode
 from net.raft.replicator import Entry, HardState, Outcome, Persist, Role
 from net.raft.room import Room
+from net.raft.states import FOLLOWER, HELD_IN_MEMORY, RaftRole
 from net.raft.unwritten_term import without_promise
 
 
@@ -37,9 +37,9 @@ class RaftConfig:
     member_id: int
     timing: Timing = field(factory=Timing)
     kept_entries: int = 5_000
-    """How many applied entries the log keeps after a snapshot, for followers that lag a little,"""
+    """How many applied entries the log keeps after a snapshot, for followers that lag a little."""
     kept_bytes: int = 64 << 20
-    """as far as the whole log then fits this size."""
+    """The log keeps fewer than `kept_entries` if it would be larger than this."""
     message_bytes: int = 1 << 20
     """Size limit of the entries in one AppendEntries request; a longer single entry goes alone."""
     hurries: bool = True
@@ -76,7 +76,7 @@ class StepOutput:
 
 @define
 class Replica:
-    """One member's log, term and vote."""
+    """One member's log, term, vote and role."""
 
     config: RaftConfig
     log: RaftLog
@@ -86,6 +86,7 @@ class Replica:
     commit: int
     """Committed and durable here; without disk space, committed and held in memory here."""
     leader: int = 0
+    """The leader of the current term, as far as this member follows one or leads; 0 for none."""
     now_ms: int = 0
     installing: int = 0
     """Index of the snapshot that is being installed; 0 for none."""
@@ -94,43 +95,60 @@ class Replica:
     """This member's id."""
     term: int = field(init=False)
     """The current term, that of `hard_state`."""
-    decisions: RaftDecisions = field(init=False)
-    """Raft's decisions (see `net.raft.decisions`); set once both objects exist."""
+    role: RaftRole = field(default=FOLLOWER, init=False)
+    known_commit: int = field(init=False)
+    """Raft's commit index. It is ahead of `commit` while this member's disk lags the majority."""
     _sequence: int = 0
+    """Sequence of the newest persist."""
     _term_sequence: int = 0
     """Sequence of the persist that makes the current term and vote durable."""
     _persisted: int = 0
-    has_voted: bool = False
+    """Sequence of the newest durable persist."""
+    is_hard_state_dirty: bool = field(default=False, alias="has_voted")
     """Whether term or vote changed since the last persist."""
-    owes_term: bool = False
+    term_write_failed: bool = field(default=False, alias="owes_term")
     """Whether the disk was too full to write the term."""
     room: Room = field(factory=Room)
     """Whether the disk has room for entries."""
+    decisions: object = field(default=None, init=False, repr=False, eq=False)
+    """Not used. Programs for release 0.1.1 assign it."""
 
     def __attrs_post_init__(self) -> None:
         self.me = self.config.member_id
         self.term = self.hard_state.term
+        self.known_commit = self.commit
 
     @property
     def vote(self) -> int:
         """The member voted for in the current term; 0 for none."""
         return self.hard_state.vote
 
+    @property
+    def is_only_voter(self) -> bool:
+        """Whether this member alone is a majority."""
+        return self.membership.voters == [self.me]
+
+    @property
+    def is_only_member(self) -> bool:
+        """Whether the cluster has no other member, not even a learner."""
+        members = self.membership.members
+        return len(members) == 1 and self.me in members
+
     def enter(self, now_ms: int) -> None:
         """Begin a step: set the time and an empty output."""
         self.now_ms = now_ms
         self.out = StepOutput()
 
-    def turn(self, term: int, *, vote: int) -> None:
+    def set_term_and_vote(self, term: int, *, vote: int) -> None:
         """Set term and vote. The step's messages wait until both are durable."""
         self.hard_state = HardState(term, vote, self.commit)
         self.term = term
-        self.has_voted = True
+        self.is_hard_state_dirty = True
 
     def heed_log(self) -> None:
-        """Raise the term to that of the log's last entry: a snapshot may be of a later term."""
+        """At a start, raise the term to that of the log's end: a snapshot may be of a later one."""
         if self.log.last_term > self.term:
-            self.turn(self.log.last_term, vote=0)
+            self.set_term_and_vote(self.log.last_term, vote=0)
             self.leader = 0
 
     # Output.
@@ -149,13 +167,13 @@ class Replica:
         return gated
 
     def _gated_by_term(self) -> list[tuple[int, bytes, int]]:
-        """The term is not durable yet. If the disk has refused it, no message can wait for it."""
+        """As `gated`, before the term is durable. No message waits for a term that was refused."""
         gated: list[tuple[int, bytes, int]] = []
         settled = min(self.commit, self.log.durable)
         for peer, data, index in self.out.messages:
             if self.room.is_held and (harmless := without_promise(data, settled=settled)):
                 gated.append((peer, harmless, 0))
-            elif not self.owes_term:
+            elif not self.term_write_failed:
                 gated.append((peer, data, max(self._term_sequence, self.log.gate_of(index))))
         return gated
 
@@ -163,15 +181,15 @@ class Replica:
 
     def persist(self) -> None:
         """Add one persist of everything that changed and that the disk takes, if there is any."""
-        is_held = self.room.is_held
-        if not (self.has_voted or (self.log.has_changed and not is_held)):
+        is_held = self.room.space is HELD_IN_MEMORY
+        if not (self.is_hard_state_dirty or (self.log.has_changed and not is_held)):
             return
         self._sequence += 1
         state = None
-        if self.has_voted:
+        if self.is_hard_state_dirty:
             self._term_sequence = self._sequence
             state = self.hard_state
-            self.has_voted = self.owes_term = False
+            self.is_hard_state_dirty = self.term_write_failed = False
         if is_held:
             self.out.persist.append(Persist(self._sequence, state))
             return
@@ -186,7 +204,7 @@ class Replica:
     def withdraw(self, sequence: int) -> int:
         """Drop what the disk refused from this sequence on; return the last index that is kept."""
         if sequence <= self._term_sequence:
-            self.owes_term = True
+            self.term_write_failed = True
         return self.log.withdraw(sequence)
 
     @property
@@ -197,11 +215,11 @@ class Replica:
     def hold(self, sequence: int) -> None:
         """Keep in memory what the disk refused from this sequence on, until there is room."""
         if sequence <= self._term_sequence:
-            self.owes_term = True
+            self.term_write_failed = True
         held_bytes = self.log.hold(sequence)
         self.room.lose(self.now_ms, held_bytes)
 
     @property
     def term_is_durable(self) -> bool:
         """Whether the current term and vote are durable."""
-        return self._term_sequence <= self._persisted and not self.owes_term
+        return self._term_sequence <= self._persisted and not self.term_write_failed

@@ -7,6 +7,14 @@ needed as long as the others commit. Entries also pile up in memory behind a syn
 from attrs import define, field
 
 from net.raft.replicator import DiskState
+from net.raft.states import (
+    FREE,
+    HELD_IN_MEMORY,
+    ON_RESERVE,
+    SPACE_TRANSITIONS,
+    Space,
+    check_transition,
+)
 
 HELD_BYTES_MAX = 16 << 20
 """Limit of the entries that are held in memory alone.
@@ -19,46 +27,56 @@ MESSAGE_BYTES = 256
 NEEDED_ELECTIONS = 3
 """Election timeouts without progress after which the member's disk is needed; a restart of another
 member takes less."""
+_LEFT_BEHIND = DiskState.LEFT_BEHIND
 
 
 @define
 class Room:
-    """Disk space of one member.
+    """Disk space of one member, and the entries that wait in memory for its disk."""
 
-    `is_held`: no entries are written, and no vote is given. A new term is still written.
-    """
-
-    is_held: bool = False
-    is_lacking: bool = False
-    """Whether the disk itself is full; what is still written goes into the reserve's space."""
+    _starts_held: bool = field(default=False, alias="is_held", repr=False, eq=False)
+    _starts_lacking: bool = field(default=False, alias="is_lacking", repr=False, eq=False)
     held_bytes: int = 0
     """Approximate size of the entries that are in memory alone."""
     _commit: int = 0
     _moved_ms: int = 0
     """When an entry was last committed, or none was waiting to be."""
+    space: Space = field(init=False)
     disk: DiskState = field(default=DiskState.KEEPS_UP, init=False)
-    is_limited: bool = field(default=False, init=False)
-    """Whether the disk is full or left behind, so that a follower must ask `takes`."""
     _piled: tuple[int, int] = field(default=(0, 0), init=False)
     """(durable index, bytes received while that has not moved)."""
+
+    def __attrs_post_init__(self) -> None:
+        written = ON_RESERVE if self._starts_lacking else FREE
+        self.space = HELD_IN_MEMORY if self._starts_held else written
+
+    @property
+    def is_held(self) -> bool:
+        """Whether new entries stay in memory."""
+        return self.space is HELD_IN_MEMORY
+
+    @property
+    def is_limited(self) -> bool:
+        """Whether the disk is full or left behind, so that a follower must ask `takes`."""
+        return self.space is HELD_IN_MEMORY or self.disk is _LEFT_BEHIND
 
     def lose(self, now_ms: int, held_bytes: int) -> None:
         """Note that the disk refused entries of this size, or will."""
         if not self.is_held:
             self._commit, self._moved_ms = 0, now_ms
-        self.is_held = self.is_lacking = self.is_limited = True
+        self.space = check_transition(SPACE_TRANSITIONS, self.space, HELD_IN_MEMORY)
         self.held_bytes = held_bytes
 
     def regain(self, *, is_free: bool) -> None:
         """Note that the disk takes entries: it has free space, or the reserve was released."""
-        self.is_held, self.is_lacking = False, not is_free
+        self.space = check_transition(
+            SPACE_TRANSITIONS, self.space, FREE if is_free else ON_RESERVE
+        )
         self.held_bytes = 0
-        self.set_disk(self.disk)
 
     def set_disk(self, disk: DiskState) -> None:
         """Note whether the disk makes writes durable in time."""
         self.disk = disk
-        self.is_limited = self.is_held or disk is DiskState.LEFT_BEHIND
 
     def takes(self, size_bytes: int, *, durable: int) -> bool:
         """Whether memory has room for a leader's message with entries of this size."""

@@ -44,7 +44,11 @@ class SteppingDown:
     def name_successor(self) -> None:
         """Send TimeoutNow to the voter with the longest log; it follows the entries sent to it."""
         replica = self.replica
-        voters = [each for each in self.leader.hearing() if replica.membership.votes(each.number)]
+        voters = [
+            each
+            for each in self.leader.replication_targets()
+            if replica.membership.votes(each.number)
+        ]
         if voters:
             successor = max(voters, key=lambda each: (each.match, each.heard_ms))
             replica.send(successor.number, TimeoutNow(replica.term))

@@ -1,13 +1,15 @@
-"""PreVote, RequestVote and TimeoutNow: when a member answers them, and when it campaigns.
+"""Elections: which candidate gets this member's vote, when it campaigns, and when it has won.
 
-`net.raft.decisions` decides on votes and on who is elected; this file decides which requests reach
-it. While a leader is alive no member grants a PreVote or a vote, unless that leader asked for the
-campaign (leadership transfer).
+While a leader is alive no member grants a PreVote or a vote, unless that leader asked for the
+campaign (leadership transfer). A member whose disk takes no entries grants none either: the next
+leader needs voters that can write what it commits.
 """
 
-from attrs import define
+from attrs import Factory, define, field
 
 from net.raft.election import ElectionTimer
+from net.raft.follower import Follower
+from net.raft.leader import Leader
 from net.raft.messages import (
     HigherTerm,
     PreVote,
@@ -18,6 +20,14 @@ from net.raft.messages import (
 )
 from net.raft.replica import Replica
 from net.raft.replicator import DiskState
+from net.raft.roles import Roles
+from net.raft.states import CANDIDATE, LEADER
+
+
+def _roles_of(votes: "Votes") -> Roles:
+    """Return the roles for a `Votes` that is built without an engine."""
+    replica, timer = votes.replica, votes.elections
+    return Roles(replica, timer, Leader(replica, {}), Follower(replica, timer, votes.linked))
 
 
 @define
@@ -28,50 +38,71 @@ class Votes:
     elections: ElectionTimer
     linked: set[int]
     is_withheld: bool = False
-    """As of the last `Withhold`."""
+    """Whether this member must not campaign, because its data directory is in doubt."""
+    roles: Roles = field(default=Factory(_roles_of, takes_self=True), kw_only=True)
+    _granted: set[int] = field(factory=set[int], init=False)
+    """The members that voted for this candidate in its term."""
 
     def take(
         self,
         peer: int,
         message: PreVote | RequestVote | PreVoteResponse | RequestVoteResponse | TimeoutNow,
     ) -> None:
-        """Handle a message about elections."""
-        replica, elections = self.replica, self.elections
-        term, log, decisions = replica.term, replica.log, replica.decisions
-        if replica.room.is_held and isinstance(message, PreVote | RequestVote):
-            return  # A leader needs other members than this one to write what it commits.
+        """Handle a message about elections. `net.raft.dispatch` has handled a higher term."""
+        replica = self.replica
         if isinstance(message, PreVote):
-            last = (message.last_term, message.last_index)
-            if self._would_help(message.term) and last >= (log.last_term, log.last_index):
-                replica.send(peer, PreVoteResponse(message.term))
-            elif message.term <= term:
-                replica.send(peer, HigherTerm(term))
-        elif isinstance(message, RequestVote):
-            if message.term > term and not message.handed and not self._would_help(message.term):
-                return
-            if decisions.vote_requested(peer, message):
-                elections.wait(replica.now_ms)
-                replica.send(peer, RequestVoteResponse(message.term))
-            if replica.term > term:
-                replica.leader = 0
+            self._answer_pre_vote(peer, message)
         elif isinstance(message, PreVoteResponse):
-            if replica.membership.votes(peer) and not decisions.is_leader:
-                elections.grant_pre_vote(peer, message.term)
-                # This member's disk may have filled since it sent PreVote.
-                if elections.has_pre_votes(replica.membership.majority) and self.may_campaign():
-                    self.campaign(handed=False)
+            self._count_pre_vote(peer, message)
+        elif message.term != replica.term:
+            return
+        elif isinstance(message, RequestVote):
+            if self.considers(message) and self.cast_vote(peer, message):
+                self.elections.wait(replica.now_ms)
+                replica.send(peer, RequestVoteResponse(message.term))
         elif isinstance(message, RequestVoteResponse):
-            if message.term == term and replica.membership.votes(peer):
-                decisions.vote_granted(peer)
-        elif message.term == term and peer == replica.leader and self.may_campaign():
+            is_counted = replica.role is CANDIDATE and replica.membership.votes(peer)
+            if is_counted and self.count_vote(peer):
+                self.roles.become_leader()
+        elif peer == replica.leader and self.may_campaign():
             self.campaign(handed=True)
 
-    def _would_help(self, term: int) -> bool:
-        """Whether to vote in `term`: only without a leader for an election timeout (G13)."""
-        replica = self.replica
-        if replica.decisions.is_leader or term <= replica.term:
+    # As a voter.
+
+    def considers(self, message: RequestVote) -> bool:
+        """Whether to consider a RequestVote at all. One that is ignored does not raise the term."""
+        if self.replica.room.is_held:
             return False
-        return not self.elections.hears_leader(replica.now_ms)
+        return message.term <= self.replica.term or message.handed or not self._has_leader()
+
+    def cast_vote(self, peer: int, message: RequestVote) -> bool:
+        """Vote once in a term, for a log that is up to date; return whether `peer` has the vote."""
+        replica = self.replica
+        if replica.vote not in (0, peer) or not self.is_up_to_date(message):
+            return False
+        if not replica.vote:
+            replica.set_term_and_vote(replica.term, vote=peer)
+        return True
+
+    def is_up_to_date(self, message: PreVote | RequestVote) -> bool:
+        """Whether a candidate's log is at least as up to date as this one (Raft, 5.4.1)."""
+        log = self.replica.log
+        return (message.last_term, message.last_index) >= (log.last_term, log.last_index)
+
+    def _answer_pre_vote(self, peer: int, message: PreVote) -> None:
+        replica = self.replica
+        if replica.room.is_held:
+            return
+        if message.term <= replica.term:
+            replica.send(peer, HigherTerm(replica.term))
+        elif not self._has_leader() and self.is_up_to_date(message):
+            replica.send(peer, PreVoteResponse(message.term))
+
+    def _has_leader(self) -> bool:
+        """Whether this member leads, or has heard a leader within an election timeout."""
+        return self.replica.role is LEADER or self.elections.hears_leader(self.replica.now_ms)
+
+    # As a candidate.
 
     def may_campaign(self) -> bool:
         """Whether this member may lead. One that its own log removes may, until that is committed.
@@ -86,34 +117,61 @@ class Votes:
         is_free = not (replica.installing or self.is_withheld)
         return may_vote and is_free and may_write and keeps_up
 
+    def withhold(self, *, is_withheld: bool) -> None:
+        """Forbid this member to campaign and to lead, or allow it again."""
+        replica = self.replica
+        self.is_withheld = is_withheld
+        if is_withheld and replica.role is LEADER:
+            self.roles.resign()
+        elif not is_withheld and replica.is_only_voter:
+            self.elections.due_ms = replica.now_ms
+
     def on_election_timeout(self) -> None:
-        """Start a PreVote round, as no leader was heard; campaign at once if alone."""
+        """Start a PreVote round, as no leader was heard. An only voter campaigns at once."""
         replica, elections = self.replica, self.elections
         if not self.may_campaign():
             elections.wait(replica.now_ms)
             return
-        replica.leader = 0
+        self.roles.follower.lose_leader()
         term = replica.term + 1
         elections.begin_pre_vote(replica.now_ms, term)
         if replica.membership.votes(replica.me):
             elections.grant_pre_vote(replica.me, term)
         if elections.has_pre_votes(replica.membership.majority):
             self.campaign(handed=False)
-            return
-        message = PreVote(term, replica.log.last_index, replica.log.last_term)
-        for voter in replica.membership.voters:
-            if voter in self.linked:
-                replica.send(voter, message)
+        else:
+            self._ask_voters(PreVote(term, *replica.log.last))
+
+    def _count_pre_vote(self, peer: int, message: PreVoteResponse) -> None:
+        replica, elections = self.replica, self.elections
+        if replica.membership.votes(peer) and replica.role is not LEADER:
+            elections.grant_pre_vote(peer, message.term)
+            # This member's disk may have filled since it sent PreVote.
+            if elections.has_pre_votes(replica.membership.majority) and self.may_campaign():
+                self.campaign(handed=False)
 
     def campaign(self, *, handed: bool) -> None:
-        """Start an election and send RequestVote. `handed`: the leader asked for it."""
+        """Start an election in the next term. `handed`: the leader asked for it by TimeoutNow."""
         replica = self.replica
-        replica.leader = 0
-        replica.decisions.campaign()
         self.elections.wait(replica.now_ms)
-        if replica.decisions.is_leader:
-            return
-        last_index, last_term = replica.log.last
-        for voter in replica.membership.voters:
+        if self.stand():
+            self.roles.become_leader()
+        elif replica.role is CANDIDATE:
+            self._ask_voters(RequestVote(replica.term, *replica.log.last, handed))
+
+    def stand(self) -> bool:
+        """Become a candidate in the next term; return whether its own vote is a majority."""
+        self.roles.become_candidate(self.replica.term + 1)
+        self._granted.clear()
+        return self.count_vote(self.replica.me)
+
+    def count_vote(self, member: int) -> bool:
+        """Count a vote for this candidate; return whether it now has a majority of the voters."""
+        membership = self.replica.membership
+        self._granted.add(member)
+        return sum(map(membership.votes, self._granted)) >= membership.majority
+
+    def _ask_voters(self, message: PreVote | RequestVote) -> None:
+        for voter in self.replica.membership.voters:
             if voter in self.linked:
-                replica.send(voter, RequestVote(replica.term, last_index, last_term, handed))
+                self.replica.send(voter, message)

@@ -25,9 +25,9 @@ from net.peers.mesh import Dialler, Mesh, Self
 from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
 from net.peers.staging import Stager
+from net.raft import pysyncobj
 from net.raft.backlog import BACKLOG_BYTES_MIN
 from net.raft.engine import RaftEngine
-from net.raft.factory import decisions_of
 from net.raft.local import LocalEngine
 from net.raft.membership import Membership
 from net.raft.replica import RaftConfig, Timing
@@ -110,7 +110,7 @@ def raft_engine(config: Config, bits: Callable[[int], int]) -> Engine:
             base=(before, journal.term_at(before)),
             entries=(Entry(*each) for each in entries),
             chance=Random(bits(64)),
-            make=decisions_of(has_library_decide=config.has_library_decide),
+            make=pysyncobj.decisions if config.has_library_decide else None,
             stored=journal,
         )
 

@@ -19,10 +19,9 @@ from core.model.operations import MemberAdd, MemberPromote, MemberRemove, Member
 from core.model.settings import NodeConfig
 from net.event_loop.forwarding import may_be_forwarded
 from net.peers.limits import CALL_MS
-from net.raft import messages
+from net.raft import messages, pysyncobj
 from net.raft.backlog import StoredLog
 from net.raft.engine import RaftEngine
-from net.raft.factory import decisions_of
 from net.raft.local import LocalEngine
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
@@ -77,7 +76,7 @@ def engine_of(
                 # The first start of a single founder is spared the wait for an older cluster.
                 alone_ms=CALL_MS if is_new and (options.members > 1 or truth.entries) else 0,
             )
-            make = decisions_of(has_library_decide=options.engine == "pysyncobj")
+            make = pysyncobj.decisions if options.engine == "pysyncobj" else None
             engine = RaftEngine(
                 config,
                 bounds,

@@ -16,7 +16,7 @@ from attrs import define
 
 from net.raft import messages as wire, progress, replicator as raft
 from net.raft.changes import change_of
-from net.raft.engine import OWED_MS
+from net.raft.disk_faults import OWED_MS
 from net.raft.messages import Message
 from net.raft.replica import Timing
 from net.raft.replicator import ChangeKind, Configuration, RaftInput, RaftOutput

@@ -22,7 +22,6 @@ from net.raft.membership import Membership as Configurations
 from net.raft.messages import PreVote, RequestVote
 from net.raft.replica import Replica
 from net.raft.replicator import Change, HardState
-from net.raft.rules import RaftRules
 from net.raft.votes import Votes
 from sim.environment.swapping import swapped
 from sim.histories.ops import Admin, Put
@@ -217,14 +216,13 @@ _LEADERS_FALL = script(
 )
 def raft_counts_entries_of_earlier_terms() -> Generator[None]:
     """A leader commits an entry of an earlier term once a majority has it (Raft, figure 8)."""
-    count = RaftRules.count_copies
+    count = Leader.advance_commit
 
-    def early(self: RaftRules) -> None:
-        replica = self._replica
-        with swapped(RaftLog, "term_at", _every_term(replica.term)):
+    def early(self: Leader) -> None:
+        with swapped(RaftLog, "term_at", _every_term(self.replica.term)):
             count(self)
 
-    with swapped(RaftRules, "count_copies", early):
+    with swapped(Leader, "advance_commit", early):
         yield
 
 
@@ -238,17 +236,11 @@ def raft_counts_entries_of_earlier_terms() -> Generator[None]:
 )
 def raft_votes_for_shorter_logs() -> Generator[None]:
     """A member votes for a candidate whose log lacks entries that its own log has."""
-    asked, take = RaftRules.vote_requested, Votes.take
 
-    def generous(self: RaftRules, peer: int, message: RequestVote) -> bool:
-        return asked(self, peer, message._replace(last_term=message.term))
+    def generous(_self: Votes, _message: PreVote | RequestVote) -> bool:
+        return True
 
-    def helpful(self: Votes, peer: int, message: object) -> None:
-        if isinstance(message, PreVote):
-            message = message._replace(last_term=message.term)
-        take(self, peer, message)  # type: ignore[arg-type]  # the types that `take` has
-
-    with swapped(RaftRules, "vote_requested", generous), swapped(Votes, "take", helpful):
+    with swapped(Votes, "is_up_to_date", generous):
         yield
 
 

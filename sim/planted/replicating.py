@@ -11,14 +11,13 @@ from collections.abc import Generator, Sequence
 from random import Random
 
 from net.peers import backoff
-from net.raft.engine import RaftEngine
+from net.raft.dispatch import Dispatcher
 from net.raft.follower import Follower
 from net.raft.log import RaftLog
 from net.raft.messages import AppendEntries, AppendEntriesResponse, Message
 from net.raft.progress import Progress
 from net.raft.replica import Replica
 from net.raft.replicator import Entry
-from net.raft.rules import RaftRules
 from sim.consensus import engines
 from sim.environment.platter import Survival
 from sim.environment.swapping import swapped
@@ -134,13 +133,13 @@ def journal_loses_its_last_record() -> Generator[None]:
 )
 def raft_truncates_without_a_conflict() -> Generator[None]:
     """Entries that a follower already has truncate its log behind them."""
-    rewinds, append = Progress.rewinds, RaftRules.append
+    rewinds, store = Progress.rewinds, Follower.store
 
     def whole(
-        self: RaftRules, peer: int, message: AppendEntries, _fresh: Sequence[Entry], *, matched: int
+        self: Follower, peer: int, message: AppendEntries, _fresh: Sequence[Entry], *, matched: int
     ) -> None:
-        again = [each for each in message.entries if each.index > self.commit]
-        append(self, peer, message, again, matched=matched)
+        again = [each for each in message.entries if each.index > self.replica.known_commit]
+        store(self, peer, message, again, matched=matched)
 
     def anew(self: Progress, upto: int, stamp: int) -> bool:
         self.rewound_at = 0
@@ -149,7 +148,7 @@ def raft_truncates_without_a_conflict() -> Generator[None]:
     # The leader moves back one entry after each rejection, so that single entries are sent again
     # without those behind them. Broken links are dialled again at once.
     with (
-        swapped(RaftRules, "append", whole),
+        swapped(Follower, "store", whole),
         swapped(Progress, "rewinds", anew),
         swapped(backoff, "RETRY_MS_MAX", 1),
     ):
@@ -220,9 +219,8 @@ def raft_commits_what_was_not_compared() -> Generator[None]:
 
     def trusting(self: Follower, peer: int, message: AppendEntries) -> None:
         append(self, peer, message)
-        decides, log = self.replica.decisions, self.replica.log
-        assert isinstance(decides, RaftRules), "this bug needs Trine's own Raft rules"
-        decides.commit = max(decides.commit, min(message.commit, log.last_index))
+        replica, last_index = self.replica, self.replica.log.last_index
+        replica.known_commit = max(replica.known_commit, min(message.commit, last_index))
 
     with swapped(Follower, "append", trusting):
         yield
@@ -266,17 +264,17 @@ _LATE_ACKNOWLEDGEMENT = (
 )
 def raft_counts_acknowledgements_of_earlier_terms() -> Generator[None]:
     """A leader counts acknowledgements of earlier terms, for entries replaced since."""
-    led = RaftEngine.take_as_leader
+    led = Dispatcher.take_as_leader
 
-    def lenient(self: RaftEngine, peer: int, message: Message) -> None:
+    def lenient(self: Dispatcher, peer: int, message: Message) -> None:
         if isinstance(message, AppendEntriesResponse):
-            message = message._replace(term=self._replica.term)
+            message = message._replace(term=self.replica.term)
         led(self, peer, message)
 
     quick = swapped(engines, "ELECTION_MS", 300)
     with (
         quick,
         swapped(engines, "HEARTBEAT_MS", 100),
-        swapped(RaftEngine, "take_as_leader", lenient),
+        swapped(Dispatcher, "take_as_leader", lenient),
     ):
         yield

@@ -30,7 +30,7 @@ from net.event_loop.store_buffer import StoreBuffer
 from net.journal import Journal, Recovered
 from net.raft.log import RaftLog
 from net.raft.read_index import ReadIndexRounds
-from net.raft.rules import RaftRules
+from net.raft.votes import Votes
 from net.store import schema, seal
 from net.store.connection import Database
 from sim.environment.swapping import swapped
@@ -280,15 +280,16 @@ def recovery_forgets_the_vote() -> Generator[None]:
 )
 def half_of_the_votes_elect() -> Generator[None]:
     """A candidate leads with the votes of exactly half of the voters."""
-    granted = RaftRules.vote_granted
+    count = Votes.count_vote
 
-    def modest(self: RaftRules, peer: int) -> None:
-        membership = self._replica.membership
+    def modest(self: Votes, member: int) -> bool:
+        membership = self.replica.membership
         majority, membership.majority = membership.majority, (len(membership.voters) + 1) // 2
-        granted(self, peer)
+        is_elected = count(self, member)
         membership.majority = majority
+        return is_elected
 
-    with swapped(RaftRules, "vote_granted", modest):
+    with swapped(Votes, "count_vote", modest):
         yield
 
 

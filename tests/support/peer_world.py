@@ -29,8 +29,8 @@ from net.observe.telemetry import SILENT
 from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
 from net.peers.staging import Stager
+from net.raft import pysyncobj
 from net.raft.engine import RaftEngine
-from net.raft.factory import decisions_of
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
@@ -313,7 +313,7 @@ class PeerWorld(MeshWorld):
             base=(before, journal.term_at(before)),  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]  # an index
             entries=entries,
             chance=Random(self.chance.getrandbits(64)),
-            make=decisions_of(has_library_decide=self.has_library_decide),
+            make=pysyncobj.decisions if self.has_library_decide else None,
             stored=journal,
         )
 

@@ -19,7 +19,6 @@ from net.raft.engine import Make, RaftEngine
 from net.raft.membership import changed
 from net.raft.replica import RaftConfig
 from net.raft.replicator import Change, Configuration, Entry, LogBounds
-from net.raft.rules import RaftRules
 from tests.support.raft_disk import Disk
 
 SYNC_US = 500
@@ -256,7 +255,7 @@ class Link:
 class RaftWorld:
     """Running members. Every random choice comes from the seed."""
 
-    make: ClassVar[Make] = RaftRules
+    make: ClassVar[Make | None] = None
     """What decides in all engines."""
 
     def __init__(

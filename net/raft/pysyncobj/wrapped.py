@@ -17,6 +17,7 @@ from net.raft.pysyncobj.library import CLOCK, ChangeCommand, Command, LogView, M
 from net.raft.pysyncobj.life import Life
 from net.raft.replica import Replica
 from net.raft.replicator import Change, ChangeKind, Entry
+from net.raft.states import PROBE, SNAPSHOT
 
 RENEW_ENTRIES = 2_000
 """Applied entries after which a follower's object is replaced: the library processes all committed
@@ -99,7 +100,7 @@ class PysyncobjDecisions:
         CLOCK.now_ms = max(float(self._replica.now_ms), self._library_ms)
 
     def _turns(self, term: int, vote: int) -> None:
-        self._replica.turn(term, vote=vote)
+        self._replica.set_term_and_vote(term, vote=vote)
 
     # As a follower.
 
@@ -198,7 +199,7 @@ class PysyncobjDecisions:
             self._library_ms = CLOCK.now_ms
         if not life.is_leader:
             return
-        for follower in self._leader.hearing():
+        for follower in self._leader.replication_targets():
             # Heartbeats for members that the library may not send to.
             follower.expire_in_flight(now_ms - 5 * heartbeat_ms)
             if now_ms - follower.sent_ms >= heartbeat_ms:
@@ -207,8 +208,8 @@ class PysyncobjDecisions:
     def _teach(self) -> None:
         """Have the library replicate to learners, and to removed members until they know of it."""
         membership = self._replica.membership
-        hearing = (each.number for each in self._leader.hearing())
-        wanted = {each for each in hearing if not membership.votes(each)}
+        targets = (each.number for each in self._leader.replication_targets())
+        wanted = {each for each in targets if not membership.votes(each)}
         for learner in sorted(self._taught - wanted):
             self._unteach(learner)
         for learner in sorted(wanted - self._taught):
@@ -223,10 +224,10 @@ class PysyncobjDecisions:
 
     def _open_and_close(self) -> None:
         """Let the library send to members with a link and a free window that need no snapshot."""
-        hearing = {each.number for each in self._leader.hearing()}
+        targets = {each.number for each in self._leader.replication_targets()}
         for number, page in self._pages.items():
             follower = self._leader.follower(number)
-            opens = number in hearing and not follower.wants_snapshot and not follower.is_full
+            opens = number in targets and follower.state is not SNAPSHOT and not follower.is_full
             if opens and not page.is_open:
                 self._life.connect(number)
             elif page.is_open and not opens:
@@ -282,7 +283,7 @@ class PysyncobjDecisions:
     def _must_send(self, follower: Progress) -> bool:
         replica = self._replica
         return (
-            follower.must_send
+            follower.state is PROBE
             or follower.commit_sent != self.commit
             or replica.now_ms - follower.sent_ms >= replica.config.timing.heartbeat_ms
         )

@@ -2,12 +2,11 @@
 
 import pytest
 
+from net.raft import pysyncobj
 from net.raft.engine import Make
-from net.raft.factory import decisions_of
 
 
 @pytest.fixture(params=[False, True], ids=["own", "pysyncobj"])
-def make(request: pytest.FixtureRequest) -> Make:
-    """Return the factory of the Raft rules."""
-    has_library_decide: bool = request.param
-    return decisions_of(has_library_decide=has_library_decide)
+def make(request: pytest.FixtureRequest) -> Make | None:
+    """Return the `make` of the engines."""
+    return pysyncobj.decisions if request.param else None

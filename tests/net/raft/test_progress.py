@@ -21,5 +21,5 @@ def test_an_acknowledged_snapshot_does_not_delay_the_next():
     follower = Progress(2, wants_snapshot=True)
     assert follower.asks_snapshot(0, 5)
     follower.record_log_end(5)
-    follower.got_snapshot(10, well=True)
+    follower.snapshot_sent(10, succeeded=True)
     assert follower.asks_snapshot(20, 9)

@@ -68,7 +68,7 @@ def test_a_life_that_ends_leaves_nothing_to_the_garbage_collector() -> None:
     world = RaftWorld(3)
     follower = next(each for each in world.members.values() if each is not world.settle())
     assert follower.engine is not None
-    decides = follower.engine._replica.decisions
+    decides = follower.engine._leader.decisions
     decides.resign()
     gc.collect()
     gc.disable()
@@ -81,7 +81,7 @@ def test_a_life_that_ends_leaves_nothing_to_the_garbage_collector() -> None:
 
 
 def test_what_decides_by_itself_imports_no_library() -> None:
-    words = "import sys, net.raft.factory; print('pysyncobj' in sys.modules)"
+    words = "import sys, net.raft.pysyncobj; print('pysyncobj' in sys.modules)"
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     run = subprocess.run(
         [sys.executable, "-c", words], env=environment, capture_output=True, text=True, check=True

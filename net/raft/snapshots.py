@@ -1,0 +1,84 @@
+"""Snapshots in one member's log: cuts the log behind the store, and replaces it by a leader's.
+
+The store is the snapshot. The engine never sees its bytes, only the index and term where it ends.
+`Leader` decides which follower is sent one.
+"""
+
+from attrs import define, field
+
+from net.raft.election import ElectionTimer
+from net.raft.follower import Follower
+from net.raft.leader import Leader
+from net.raft.replica import Replica
+from net.raft.replicator import Persist, SnapshotInstalled, SnapshotReceived
+from net.raft.roles import Roles
+from net.raft.states import LEADER
+
+
+@define
+class Snapshots:
+    """Where one member's log begins, in memory and in the journal."""
+
+    replica: Replica
+    roles: Roles
+    timer: ElectionTimer
+    leader: Leader
+    follower: Follower
+    _dropped_to: int
+    """Index up to which the journal was told to drop entries."""
+    _stored_to: int = field(default=0, init=False)
+    """Index up to which it could be, if it kept no backlog for a follower."""
+
+    def taken(self, index: int) -> None:
+        """Cut the log, as the store has all up to `index` durably.
+
+        `kept_entries` stay for followers, or as many of them as fit `kept_bytes`.
+        """
+        replica, config = self.replica, self.replica.config
+        spared = replica.applied - config.kept_entries
+        self.cut(min(index, max(spared, replica.log.base_within(config.kept_bytes))))
+
+    def cut(self, index: int) -> None:
+        """Drop the log up to an index that the store holds durably; a backlog stays on disk."""
+        replica, log, leader = self.replica, self.replica.log, self.leader
+        index, size_bytes = min(index, replica.applied, log.durable), log.size_bytes
+        if log.cut(index):
+            replica.membership.cut(index)
+            if replica.role is LEADER:
+                leader.cut()
+        self._stored_to = max(self._stored_to, index)
+        cut_bytes = size_bytes - log.size_bytes
+        floor = leader.backlog.droppable(self._stored_to, cut_bytes, leader.progress)
+        if floor > self._dropped_to:
+            self._dropped_to = floor
+            replica.out.persist.append(Persist(0, drop_to=floor))
+
+    def received(self, given: SnapshotReceived) -> None:
+        """Begin to install a peer's snapshot, if it has anything that this log lacks."""
+        replica, log = self.replica, self.replica.log
+        index, term = given.index, given.term
+        if index <= replica.commit or replica.role is LEADER or replica.installing:
+            return
+        if log.matches(index, term):
+            return  # The leader's next message moves the commit index.
+        replica.installing = index
+        log.restart(index, term)
+        self._dropped_to = index  # The journal starts anew there.
+        replica.room.held_bytes = 0
+        replica.out.install = (index, term)
+        replica.applied = replica.commit = index
+        replica.known_commit = max(replica.known_commit, index)
+        if term > replica.term:
+            self.roles.become_follower(term)
+        else:
+            self.roles.become_follower(replica.term, leader=replica.leader)
+        self.timer.wait(replica.now_ms)
+
+    def installed(self, given: SnapshotInstalled) -> None:
+        """Go on behind a snapshot that is durable now, with its configuration."""
+        replica = self.replica
+        replica.installing = 0
+        replica.membership.restart(given.members)
+        self.follower.skipped(given.index)
+        self.timer.wait(replica.now_ms)
+        self.follower.acknowledge_snapshot(given.index)
