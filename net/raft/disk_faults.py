@@ -1,9 +1,12 @@
 """What an engine does while its disk is full or hangs.
 
-the disk          an only voter                       any other member
-is full           refuses the entries, steps down     holds entries in memory (`net.raft.room`)
-refuses a term    writes it again every `OWED_MS`     the same
-hangs             waits                               as leader steps down, if the others commit
+    the disk          an only voter                       any other member
+    is full           drops the refused entries           holds entries in memory (`net.raft.room`)
+    refuses a term    writes it again every `OWED_MS`     the same
+    hangs             waits                               as leader steps down, if the others commit
+
+An only voter that has dropped entries leads on only if no other member can have them. Else it
+begins a new term, so that no two entries have the same index and term.
 """
 
 from attrs import Factory, define, field
@@ -57,7 +60,8 @@ class DiskFaults:
             replica.membership.truncated(keep + 1)
             self.leader.withdraw(keep)
             self.retry_ms = replica.now_ms + OWED_MS
-            self.roles.resign()
+            if not self.leader.may_reuse_indexes:
+                self.roles.resign()
         else:
             # The first refused write had entries. Without them the term may fit: try at once.
             self.retry_ms = replica.now_ms + (OWED_MS if replica.room.is_held else 0)

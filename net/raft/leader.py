@@ -27,7 +27,7 @@ from net.raft.progress import Progress
 from net.raft.read_index import ReadIndexClient, ReadIndexRounds
 from net.raft.replica import Replica
 from net.raft.replicator import Change, ChangeKind, ChangeMember, Entry, Outcome
-from net.raft.states import HELD_IN_MEMORY, PROBE, SNAPSHOT
+from net.raft.states import HELD_IN_MEMORY, LEADER, PROBE, SNAPSHOT
 
 ORDERS_MAX = 4_096
 """How many forwarded proposals a leader remembers, to recognise one that arrives twice."""
@@ -407,6 +407,14 @@ class Leader:
         """Handle an entry that was given out to be applied."""
         self._tokens.pop(index, None)
         self._committed_ms = self.replica.now_ms
+
+    @property
+    def may_reuse_indexes(self) -> bool:
+        """Whether it may lead on after `withdraw`: its term has begun, and it never sent its log."""
+        replica = self.replica
+        has_begun = replica.role is LEADER and replica.log.last_term == replica.term
+        has_sent = any(follower.stamp for follower in self.progress.values())
+        return has_begun and replica.is_only_member and not has_sent
 
     def withdraw(self, keep: int) -> None:
         """Resolve the proposals after `keep`, which the disk refused.

@@ -185,13 +185,13 @@ def test_a_follower_far_behind_catches_up_without_being_sent_anything_twice() ->
     assert sent[0] < 1.2 * 400 * 60_000
 
 
-def test_a_lone_member_with_a_full_disk_refuses_and_leads_again_at_once() -> None:
+def test_a_lone_member_with_a_full_disk_refuses_and_leads_on() -> None:
     world = RaftWorld(1)
     one = world.settle()
     one.full = True
     world.propose(one, b"a")
     one.full = False
-    assert world.refused == {b"a"}
+    assert (world.refused, one.engine.role) == ({b"a"}, (1, 1, True))
     world.run(20)
     world.propose(one, b"b")
     world.run(20)
