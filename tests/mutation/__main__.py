@@ -3,6 +3,7 @@
     python -m tests.mutation --count 60                   # 60 changes; after a stop, the others
     python -m tests.mutation --changed main --count 10    # only in files changed since a commit
     python -m tests.mutation --only core.node:            # changes whose names begin with this
+    python -m tests.mutation --sim-s 50 --tests-s 0       # what a default batch finds in 50 s
 
 Modules: the core, Raft, the journal, the store and recovery. The checkout is not changed.
 """

@@ -1,15 +1,13 @@
-"""The seeds that the simulator runs within a CPU time, and those that a change can affect."""
+"""The runs of a default batch within a CPU time, and those that a change can affect."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import count
 from math import log2
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
+from sim.batches.rounds import PERCENT, round_of, runs_of
+from sim.generation.variety import tier_of
 from tests.mutation.rules import Change
-
-FILES: Final = ("net/journal", "net/store", "server/process")
-"""What runs in whole members only, on simulated files."""
-_OF_FILES: Final = {"2": 1.0}
-_OF_DECISIONS: Final = {"1": 0.8, "2": 0.2}
 
 
 class Surveyed(NamedTuple):
@@ -28,27 +26,21 @@ class Reach(NamedTuple):
     """Whether the changed code runs while modules are imported."""
 
 
-def shares_of(changes: Iterable[Change]) -> dict[str, float]:
-    """Return the share of a batch's CPU time that changes need of each tier."""
-    shares: dict[str, float] = {}
-    for change in changes:
-        for kind, share in (_OF_FILES if change.path.startswith(FILES) else _OF_DECISIONS).items():
-            shares[kind] = max(share, shares.get(kind, 0))
-    return shares
+def default_runs(start: int = 0) -> Iterator[str]:
+    """Yield the runs of `trine sim run` in its order: "FUZZER:SEED", or "TIER:SEED" of a cluster."""
+    for seed in count(start):
+        yield from (f"{name}:{own}" for name, own in runs_of(seed, round_of(seed, PERCENT)))
+        yield f"{tier_of(seed, {})}:{seed}"
 
 
-def reach_of(change: Change, surveys: Mapping[str, Sequence[Surveyed]], cpu_s: float) -> Reach:
-    """Return the runs of a batch of `cpu_s` that come to a change."""
+def reach_of(change: Change, survey: Sequence[Surveyed], cpu_s: float) -> Reach:
+    """Return the runs that end within `cpu_s` of a batch, and come to a change."""
+    imported, *runs = survey
+    is_imported = change.name in imported.hits
     odds: dict[str, float] = {}
-    is_imported = False
-    for kind, share in shares_of([change]).items():
-        imported, *runs = surveys[kind]
-        is_imported = change.name in imported.hits
-        left_s = share * cpu_s
-        for each in runs:
-            hits = each.hits.get(change.name, 0) + is_imported
-            if hits and left_s > 0:
-                # A run that comes to many places has many kinds of faults and requests.
-                odds[each.run] = log2(1 + hits) * len(each.hits) ** 2 / (each.cpu_s + 0.3)
-            left_s -= each.cpu_s
+    for each in runs:
+        cpu_s -= each.cpu_s
+        hits = each.hits.get(change.name, 0) + is_imported
+        if hits and cpu_s >= 0:
+            odds[each.run] = log2(1 + hits) / (each.cpu_s + 0.05)
     return Reach(tuple(sorted(odds, key=lambda run: -odds[run])), is_imported)

@@ -84,15 +84,15 @@ class Bench:
         """Return a module as it was when the copy was made."""
         return (self._top / path).read_bytes()
 
-    def survey(self, changes: Sequence[Change], kind: str, cpu_s: float) -> list[Surveyed]:
-        """Run seeds of a tier with probes for changes. Raises UnsoundError if one fails."""
+    def survey(self, changes: Sequence[Change], cpu_s: float) -> list[Surveyed]:
+        """Run the default batch with probes for changes. Raises UnsoundError if a run fails."""
         with ExitStack() as stack:
             for path in {change.path for change in changes}:
                 own = [change for change in changes if change.path == path]
                 stack.enter_context(self._replaced(path, probed(self.source_of(path), own)))
-            code, output, _ = self._run((_SIMULATE, "survey", kind, str(cpu_s)), cpu_s)
+            code, output, _ = self._run((_SIMULATE, "survey", str(cpu_s)), cpu_s)
         if code:
-            raise UnsoundError(f"seeds of {kind} end with exit code {code} without any change")
+            raise UnsoundError(f"the batch ends with exit code {code} without any change")
         lines = [json.loads(line) for line in output.splitlines()]
         for line in lines:
             if words := line.pop("words"):

@@ -9,7 +9,7 @@ from typing import TypeVar
 import click
 from attrs import evolve, frozen
 
-from tests.mutation.batch import Surveyed, reach_of, shares_of
+from tests.mutation.batch import Surveyed, reach_of
 from tests.mutation.bench import Bench
 from tests.mutation.report import Result
 from tests.mutation.rules import Change
@@ -61,16 +61,12 @@ def judge_all(due: Mapping[Change, Result], budget: Budget, jobs: int) -> Iterat
             idle.put(stack.enter_context(Bench()))
         pool = ThreadPoolExecutor(jobs)
         stack.callback(pool.shutdown, cancel_futures=True)
-        begun = {
-            kind: pool.submit(on_a_bench, Bench.survey, simulated, kind, share * budget.batch_s)
-            for kind, share in shares_of(simulated).items()
-        }
-        surveys: dict[str, list[Surveyed]] = {}
-        for kind, survey in begun.items():
-            click.echo(f"tier {kind} without a change ...", err=True, nl=False)
-            surveys[kind] = survey.result()
-            click.echo(f" {len(surveys[kind]) - 1} seeds pass", err=True)
-        trials = [pool.submit(on_a_bench, _judged, *each, budget, surveys) for each in due.items()]
+        survey: list[Surveyed] = []
+        if simulated:
+            click.echo("the default batch without a change ...", err=True, nl=False)
+            survey = on_a_bench(Bench.survey, simulated, budget.batch_s)
+            click.echo(f" {len(survey) - 1} runs pass, the last {survey[-1].run}", err=True)
+        trials = [pool.submit(on_a_bench, _judged, *each, budget, survey) for each in due.items()]
         yield from (trial.result() for trial in as_completed(trials))
 
 
@@ -79,10 +75,10 @@ def _judged(
     change: Change,
     result: Result,
     budget: Budget,
-    surveys: Mapping[str, list[Surveyed]],
+    survey: list[Surveyed],
 ) -> Result:
     if budget.asks_simulator(result):
-        reach = reach_of(change, surveys, budget.batch_s)
+        reach = reach_of(change, survey, budget.batch_s)
         verdict = bench.simulate(change, reach, budget.sim_s)
         result = evolve(
             result,

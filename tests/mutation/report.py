@@ -64,6 +64,10 @@ def report_lines(results: Sequence[Result], equivalent: Mapping[str, str]) -> It
             tests = _share(each.tests for each in wrong)
             survived = sum(each.survived for each in wrong)
             yield row(kind, len(mine), len(mine) - len(wrong), simulator, tests, survived)
+    asked = [each.simulator for each in results if each.name not in equivalent]
+    if judged := [found for found in asked if found is not None]:
+        percent = 100 * sum(map(bool, judged)) // len(judged)
+        yield f"the simulator finds {percent} % of the changes that are not equivalent."
     yield "simulator, tests: found / asked. The tests are asked if the simulator finds nothing."
     yield "equivalent: tests/mutation/equivalent.toml has the reasons."
     path = ""

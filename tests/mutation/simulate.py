@@ -1,7 +1,7 @@
 """Runs seeds of the simulator for the bench, in its copy of the checkout.
 
-    python -m tests.mutation.simulate survey 1 30       # seeds of tier 1 from 0, for 30 CPU seconds
-    python -m tests.mutation.simulate run 30 1:7 2:0    # these tiers and seeds, until one fails
+    python -m tests.mutation.simulate survey 30         # the default batch, for 30 CPU seconds
+    python -m tests.mutation.simulate run 30 1:7 keys:0 # these runs, until one fails
     python -m tests.mutation.simulate serve             # `run` for each line of input
 
 Results are lines of JSON. Most changes are found sooner than the simulator is imported, so `serve`
@@ -17,45 +17,52 @@ import time
 import traceback
 from collections.abc import Iterator, Sequence
 from importlib import import_module
-from itertools import count
 from pathlib import Path
 from types import CodeType, FunctionType
 from typing import Final
 
 from sim.batches.trial import attempt, batch_plan
+from sim.fuzzers.catalogue import fuzz
 from sim.plans.plan import FUZZERS
+from tests.mutation.batch import default_runs
 from tests.mutation.probes import HITS
 
-ENDLESS_S: Final = 15
-"""A run that takes more CPU time ends the process."""
+ENDLESS_S: Final = 30
+"""A run that takes more CPU time ends the process, as it ends a worker of a batch."""
 
 
 def failure_of(run: str) -> str:
-    """Run "TIER:SEED" as `trine sim run` does, and return its first verdict; "" if it is clean."""
-    tier, seed = map(int, run.split(":"))
+    """Perform a run of `default_runs`, and return its first verdict; "" if it is clean."""
+    kind, seed = run.split(":")
     signal.setitimer(signal.ITIMER_PROF, ENDLESS_S)
     try:
-        found = attempt(batch_plan(seed, {}, tier=tier), tier=tier).found
+        if kind in FUZZERS:
+            broken = fuzz(kind, int(seed)).broken
+            return f"fuzzer/{kind}: {broken}" if broken else ""
+        found = attempt(batch_plan(int(seed), {}, tier=int(kind)), tier=int(kind)).found
     except Exception as error:  # A crash is a finding: it would end a real member too.
         return traceback.format_exception_only(error)[-1].strip()
-    gc.collect()
+    finally:
+        gc.collect(0)
     return f"{found[0].klass}: {found[0].why}" if found else ""
 
 
-def survey(kind: str, cpu_s: float) -> None:
+def survey(cpu_s: float) -> None:
     """Print the cost of each run and the probes that it reaches; first those that imports reach."""
     _say(run="", cpu_s=0, hits=HITS, words="")
-    for seed in count():
+    for run in default_runs():
         HITS.clear()
         began_s = time.process_time()
-        words = failure_of(f"{kind}:{seed}")
-        _say(run=f"{kind}:{seed}", cpu_s=time.process_time() - began_s, hits=HITS, words=words)
-        if time.process_time() >= cpu_s:
+        words = failure_of(run)
+        took_s = time.process_time() - began_s
+        _say(run=run, cpu_s=took_s, hits=HITS, words=words)
+        if (cpu_s := cpu_s - took_s) <= 0:
             return
 
 
 def run_all(cpu_s: float, runs: Sequence[str]) -> None:
     """Print each run's verdict, until one fails or the time is used up."""
+    cpu_s += time.process_time()
     for run in runs:
         words = failure_of(run)
         _say(run=run, words=words[:300])
@@ -117,7 +124,7 @@ def main(command: str, *words: str) -> None:
     gc.freeze()
     gc.disable()
     if command == "survey":
-        survey(words[0], float(words[1]))
+        survey(float(words[0]))
     elif command == "run":
         run_all(float(words[0]), words[1:])
     else:

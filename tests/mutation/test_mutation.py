@@ -3,13 +3,16 @@
 import shutil
 import tomllib
 from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 
 import pytest
 from attrs import evolve
 
+from sim.batches.rounds import PERCENT, runs_of
+from sim.batches.runner import Batch
 from tests.mutation.__main__ import EQUIVALENT, all_changes, drawn, modules
-from tests.mutation.batch import Surveyed, reach_of
+from tests.mutation.batch import Surveyed, default_runs, reach_of
 from tests.mutation.bench import CHECKOUT, Bench, UnsoundError, nearest
 from tests.mutation.probes import HITS, probed
 from tests.mutation.report import append_result, read_results, report_lines, result_of
@@ -145,8 +148,8 @@ def test_the_simulator_finds_a_transaction_that_takes_the_wrong_branch() -> None
     change = next(c for c in changes if c.kind == "extreme" and "all(" in c.diff)
     same = evolve(change, name=f"{change.name}:same", text=b"all")
     with Bench() as bench:
-        reach = reach_of(change, {"1": bench.survey([change], "1", 4.0), "2": [IMPORTS]}, 10.0)
-        assert bench.simulate(change, reach, 10.0).caught_by.startswith("1:")
+        reach = reach_of(change, bench.survey([change], 1.5), 10.0)
+        assert "fuzzer/" in bench.simulate(change, reach, 10.0).caught_by
         assert bench.simulate(change, reach._replace(is_imported=True), 10.0).caught_by
         assert bench.simulate(same, reach, 0.1).caught_by == ""
 
@@ -164,7 +167,17 @@ def test_probes_count_the_values_for_which_a_change_matters() -> None:
 def test_only_runs_of_the_batch_that_come_to_a_change_are_repeated() -> None:
     (change, *_) = changes_of("net/journal/steps.py", STEPS.encode(), {})
     runs = [Surveyed(f"2:{at}", 1.0, {change.name: hits}) for at, hits in enumerate((1, 0, 9, 5))]
-    assert reach_of(change, {"2": [IMPORTS, *runs]}, 3.0) == (("2:2", "2:0"), False)
+    assert reach_of(change, [IMPORTS, *runs], 3.5) == (("2:2", "2:0"), False)
+
+
+def test_the_runs_are_those_of_the_default_batch() -> None:
+    tasks = [task for n in range(7) for task in Batch(tier=0, fuzz_percent=PERCENT).tasks_of(n)]
+    runs = [
+        f"{kind}:{seed}"
+        for task in tasks
+        for kind, seed in list(runs_of(task.seed, task.fuzzers)) or [(task.tier, task.seed)]
+    ]
+    assert list(islice(default_runs(), len(runs))) == runs
 
 
 def test_every_module_has_its_nearest_tests() -> None:
