@@ -1,4 +1,4 @@
-"""The command `trine sim`: run, merge, fuzz, search, replay, shrink, check, bugs, detect, diff.
+"""The command `trine sim`: batches of seeds, and what explains or measures them.
 
 It holds options, messages and exit codes. Each command imports its modules when it runs, so that
 `--help` stays fast. Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or an error of the
@@ -30,6 +30,7 @@ SEARCHES: Final = ("plain", "guided")
 EXIT_VERDICT: Final = 1
 EXIT_HARNESS: Final = 2
 SEEDS: Final = 1000
+COVERED_SEEDS: Final = 100
 
 F = TypeVar("F", bound=Callable[..., object])
 
@@ -243,6 +244,49 @@ def merge(files: tuple[str, ...], html: str | None) -> None:
     click.echo(report_words(batch, report, elapsed_s=elapsed_s, missing=missing))
     _draw_batch("merge", batch, report, elapsed_s, html)
     sys.exit(max(report.worth, EXIT_HARNESS if missing else 0))
+
+
+@sim.command()
+@click.option("--seeds", type=click.IntRange(0), default=COVERED_SEEDS, show_default=True,
+              help="Number of seeds; 0 reports on --data alone.")  # fmt: skip
+@click.option("--start", type=click.IntRange(0), default=0, show_default=True, help="First seed.")
+@click.option("--fuzz", "fuzz_percent", type=click.IntRange(0, 95), metavar="PERCENT",
+              help="The fuzzers' share of the CPU time.  [default: 65]")  # fmt: skip
+@click.option("--data", type=click.Path(file_okay=False, path_type=Path),
+              help="Add the measurement to this directory, and report on all that it has. "
+                   "The code must be the same.")  # fmt: skip
+@click.option("--at-least", type=click.FloatRange(0, 100), default=0.0, metavar="PERCENT",
+              help="Exit with 1 if fewer lines of the core, Raft, the loop, the journal or the "
+                   "peers ran.")  # fmt: skip
+@click.option(
+    "-j", "--jobs", type=click.IntRange(1), help="Worker processes.  [default: one per core]"
+)
+def coverage(
+    seeds: int,
+    start: int,
+    fuzz_percent: int | None,
+    data: Path | None,
+    at_least: float,
+    jobs: int | None,
+) -> None:
+    """List the lines and branches of core and net that a batch never takes."""
+    from importlib.util import find_spec
+
+    if find_spec("coverage") is None:
+        _refuse("coverage", "it needs coverage.py: pip install 'coverage>=7.10'")
+    from sim.batches.covering import CoverageDataError, cover
+    from sim.batches.rounds import PERCENT
+    from sim.batches.runner import Batch
+
+    batch = Batch(
+        start=start, seeds=seeds, tier=0, again_percent=0, out="", commit=_commit(),
+        fuzz_percent=PERCENT if fuzz_percent is None else fuzz_percent,
+    )  # fmt: skip
+    try:
+        worth = cover(batch, data, jobs=jobs or _cores(), at_least=at_least, say=click.echo)
+    except CoverageDataError as error:
+        _refuse("coverage", str(error))
+    sys.exit(worth)
 
 
 @sim.command()

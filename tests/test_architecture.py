@@ -45,6 +45,7 @@ OWNERS = {
     "apsw": {"net/store", "sim/environment", "sim/fuzzers", "sim/tier_2"},
     "bcrypt": {"net"},
     "click": {"jepsen", "server", "server/cli", "server/cli/kv", "sim", "sim/batches"},
+    "coverage": {"sim/batches"},
     "cronsim": {"server/backups"},
     "cryptography": {"net/encryption", "net/etcd", "server/trust"},
     "google": {

@@ -27,7 +27,7 @@ class Reach(NamedTuple):
 
 
 def default_runs(start: int = 0) -> Iterator[str]:
-    """Yield the runs of `trine sim run` in its order: "FUZZER:SEED", or "TIER:SEED" of a cluster."""
+    """Yield the runs of `trine sim run` in order: "FUZZER:SEED", or a cluster's "TIER:SEED"."""
     for seed in count(start):
         yield from (f"{name}:{own}" for name, own in runs_of(seed, round_of(seed, PERCENT)))
         yield f"{tier_of(seed, {})}:{seed}"

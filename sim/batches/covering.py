@@ -1,0 +1,192 @@
+"""`trine sim coverage`: the lines and branches of `core` and `net` that a batch never takes.
+
+Every module of the two packages counts, also one that the batch never imports, except `LEFT_OUT`.
+"""
+
+import ast
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from hashlib import sha256
+from itertools import groupby
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, NamedTuple
+
+from coverage import Coverage, CoverageException
+from coverage.python import PythonFileReporter
+
+from server.cli.output import table
+from sim.batches.commits import ROOT
+from sim.batches.covered_worker import PACKAGES, measurement
+from sim.batches.pool import Pool, TimeLimits
+from sim.batches.progress import Progress
+from sim.batches.runner import Batch, Runner, Worth
+
+LEFT_OUT: Final = ("net/pb/", "net/retired/", "core/old_paths.py")
+"""Generated code, and what is kept for programs of earlier releases."""
+MAIN_PARTS: Final = ("core", "net/raft", "net/event_loop", "net/journal", "net/peers")
+"""The parts that `--at-least` applies to."""
+PATHS: Final[Mapping[str, tuple[str, ...]]] = {
+    "real links": ("net/peers/mesh.py:Mesh.opened", "net/peers/mesh.py:Mesh.send"),
+    "real SQLite": ("net/store/store.py:Store.write", "net/store/store.py:Store.vacuum_into"),
+    "maintenance jobs": (
+        "net/etcd/maintenance.py:Maintenance._switch",
+        "net/etcd/maintenance.py:Maintenance._saved",
+    ),
+}
+"""Paths of production that a simulator can bypass unnoticed, each with functions on it."""
+_TRACED: Final = TimeLimits(floor_s=120, first_s=480)
+
+
+class Module(NamedTuple):
+    """What a batch took of one file."""
+
+    path: str
+    lines: Sequence[int]
+    """The first line of each statement, ascending."""
+    missed: Sequence[int]
+    branches: int
+    missed_branches: Sequence[tuple[int, int]]
+    """From line to line; a negative one leaves the function."""
+
+
+class CoverageDataError(Exception):
+    """The directory of a measurement cannot be used. The message says why."""
+
+
+def cover(
+    batch: Batch, data: Path | None, *, jobs: int, at_least: float, say: Callable[[str], None]
+) -> Worth:
+    """Run a batch under coverage.py, and print its gaps. Raises CoverageDataError.
+
+    With `seeds` 0 nothing runs.
+    """
+    runner = Runner(batch)
+    with TemporaryDirectory(prefix="trine-coverage-") as scratch:
+        folder = data or Path(scratch)
+        _claim(folder)
+        if batch.seeds:
+            command = (sys.executable, "-m", "sim.batches.covered_worker", str(folder))
+            pool = Pool(jobs, command=command, patience=_TRACED)
+            with pool, Progress(runner.line, say) as progress:
+                runner.run(pool, progress)
+        modules = _modules_of(folder, Path(scratch, "all"))
+    say("\n".join((*gap_lines(modules), "", parts_table(modules), "")))
+    skipped = paths_not_taken(modules)
+    for name, places in skipped.items():
+        say(f"{name}: " + (f"not taken ({', '.join(places)})" if places else "taken"))
+    low = [part for part in MAIN_PARTS if percent_of(modules, part) < at_least]
+    if low:
+        say(f"below {at_least:g} % of the lines: {', '.join(low)}")
+    return max(runner.report.worth, Worth.VERDICT if low else Worth.CLEAN)
+
+
+def _claim(folder: Path) -> None:
+    """Require that a folder has no measurement of other code, whose lines would be misread."""
+    code = sha256(b"".join((ROOT / path).read_bytes() for path in _paths())).hexdigest()
+    stamp = folder / "code.sha256"
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        if not stamp.exists():
+            stamp.write_text(code, encoding="ascii")
+        is_same = stamp.read_bytes() == code.encode()
+    except OSError as error:
+        raise CoverageDataError(f"cannot use {folder}: {error.strerror}") from error
+    if not is_same:
+        raise CoverageDataError(f"{folder} has a measurement of other code: name another directory")
+
+
+def _paths() -> list[str]:
+    files = (file for package in PACKAGES for file in sorted((ROOT / package).rglob("*.py")))
+    paths = (file.relative_to(ROOT).as_posix() for file in files)
+    return [path for path in paths if not path.startswith(LEFT_OUT)]
+
+
+def _modules_of(folder: Path, scratch: Path) -> list[Module]:
+    """Return what all workers have measured into a folder."""
+    measured = measurement(scratch, is_own_file=False)
+    try:
+        measured.combine([str(folder)], strict=True, keep=True)
+    except CoverageException as error:
+        raise CoverageDataError(f"{folder} has no measurement: {error}") from error
+    return [module_of(measured, path) for path in _paths()]
+
+
+def module_of(measured: Coverage, path: str, root: Path = ROOT) -> Module:
+    """Return what was measured of a file."""
+    file = str(root / path)
+    _, lines, _, missed, _ = measured.analysis2(file)
+    taken = set(measured.get_data().arcs(file) or ())
+    exits = measured.branch_stats(file)
+    reporter = PythonFileReporter(file, measured)
+    taken = reporter.translate_arcs(taken)
+    open_lines = {line for line, (total, done) in exits.items() if done < total}
+    branches = sorted(arc for arc in reporter.arcs() - taken if arc[0] in open_lines)
+    return Module(path, lines, missed, sum(total for total, _ in exits.values()), branches)
+
+
+def gap_lines(modules: Sequence[Module]) -> Iterator[str]:
+    """Yield for each file the lines that never ran, and the branches between lines that did."""
+    for module in modules:
+        missed = set(module.missed)
+        runs = [
+            list(run) for is_missed, run in groupby(module.lines, missed.__contains__) if is_missed
+        ]
+        words = [f"{run[0]}-{run[-1]}" if len(run) > 1 else str(run[0]) for run in runs]
+        jumps = [
+            f"{source}->{target if target > 0 else 'exit'}"
+            for source, target in module.missed_branches
+            if not {source, target} & missed
+        ]
+        if words or jumps:
+            yield f"{module.path}: {len(missed)} of {len(module.lines)} lines"
+            yield from [f"    lines {', '.join(words)}"] * bool(words)
+            yield from [f"    branches {', '.join(jumps)}"] * bool(jumps)
+
+
+def percent_of(modules: Sequence[Module], part: str) -> float:
+    """Return the share of a folder's lines that ran."""
+    own = [module for module in modules if module.path.startswith(f"{part}/")]
+    lines = sum(len(module.lines) for module in own)
+    return _percent(lines - sum(len(module.missed) for module in own), lines)
+
+
+def parts_table(modules: Sequence[Module]) -> str:
+    """Return the shares of `core`, and of each folder of `net`."""
+    rows: list[Sequence[str]] = []
+    for part in dict.fromkeys(map(_part_of, modules)):
+        own = [module for module in modules if _part_of(module) == part]
+        lines, branches = sum(len(m.lines) for m in own), sum(m.branches for m in own)
+        ran = _percent(lines - sum(len(m.missed) for m in own), lines)
+        taken = _percent(branches - sum(len(m.missed_branches) for m in own), branches)
+        rows.append((part, str(lines), f"{ran:.1f} %", str(branches), f"{taken:.1f} %"))
+    return table(("part", "lines", "taken", "branches", "taken"), rows)
+
+
+def paths_not_taken(modules: Sequence[Module]) -> dict[str, list[str]]:
+    """Return for each of `PATHS` its functions that never came to their last statement."""
+    missed = {module.path: module.missed for module in modules}
+    return {
+        name: [place for place in places if last_line_of(place) in missed[place.split(":")[0]]]
+        for name, places in PATHS.items()
+    }
+
+
+def last_line_of(place: str, root: Path = ROOT) -> int:
+    """Return where the last statement of "FILE:Class.function" begins. Raises KeyError."""
+    path, _, name = place.partition(":")
+    body = ast.parse((root / path).read_bytes()).body
+    for word in name.split("."):
+        named = {n.name: n for n in body if isinstance(n, ast.ClassDef | ast.FunctionDef)}
+        body = named[word].body
+    return body[-1].lineno
+
+
+def _part_of(module: Module) -> str:
+    package, folder, *_ = module.path.split("/")
+    return package if package == "core" or folder.endswith(".py") else f"{package}/{folder}"
+
+
+def _percent(part: int, whole: int) -> float:
+    """Rounded down to a tenth, so that 89.99 does not read as 90."""
+    return 1000 * part // whole / 10 if whole else 100.0
