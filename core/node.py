@@ -714,7 +714,7 @@ class Node:
         self.now_ms = self.membership.now_ms = given.now_ms
         if self.config.request_timeout_ms:
             self._time_out(given.now_ms)
-        self._effects += self._admission.refusals(given.now_ms)
+        self._effects += self._admission.tick(given.now_ms)
         due = self.lessor.tick(given.now_ms, self.state.leases)
         for lease in due:
             command = LeaseExpire(lease.id, self.leading_term, lease.generation)

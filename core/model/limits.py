@@ -18,6 +18,8 @@ TXN_ANSWER_BYTES_MAX = 64 << 20
 TURN_WORK_MAX = 65_536
 """Work of costly requests under way at which further ones wait: about 0.1 s. It is also 64 MiB of
 values that `ignore_value` stores once more, which the quota sees only when they are applied."""
+LONG_WORK_MIN = 3 * TURN_WORK_MAX
+"""Work of one request after which the next costly one waits a tick, for other clients' writes."""
 PART_WORK = 16
 """The work of a compare or an operation. That of a visited key, and of a copied KiB, is 1."""
 POSTPONED_BYTES_MAX = 256 << 20

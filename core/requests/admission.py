@@ -164,6 +164,12 @@ class Admission:
             return False
         return self.writes.is_due() or self.reads.is_due()
 
+    def tick(self, now_ms: int) -> list[Reply]:
+        """Let time pass; return the `refusals`."""
+        self.writes.tick()
+        self.reads.tick()
+        return self.refusals(now_ms)
+
     def refusals(self, now_ms: int) -> list[Reply]:
         """Answer the postponed requests that may not wait any longer."""
         return [*self.writes.refusals(now_ms), *self.reads.refusals(now_ms)]

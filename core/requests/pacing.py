@@ -3,6 +3,8 @@
 The limits of admission hold for one transaction. But a pack is applied in one turn, and so are the
 reads of one ReadIndex round. Once the requests under way amount to `TURN_WORK_MAX`, further costly
 ones wait in the order of their arrival, while all others pass.
+
+A write needs several turns, and would meet a long request in each. So the line rests after one.
 """
 
 from collections import deque
@@ -12,11 +14,14 @@ from typing import Generic, NamedTuple, TypeVar
 from core.events.effects import Reply
 from core.events.inputs import CommandReceived, QueryReceived
 from core.model.errors import TOO_MANY_REQUESTS
-from core.model.limits import POSTPONED_BYTES_MAX, POSTPONED_MS_MAX, TURN_WORK_MAX
+from core.model.limits import LONG_WORK_MIN, POSTPONED_BYTES_MAX, POSTPONED_MS_MAX, TURN_WORK_MAX
 from core.model.operations import Put, Txn
 from core.mvcc.weight import memory_bytes
 
 R = TypeVar("R", CommandReceived, QueryReceived)
+
+_REST_TICKS = 2
+"""The first tick is overdue after a long request, so the rest lasts from it to the second."""
 
 
 class _Postponed(NamedTuple, Generic[R]):
@@ -29,8 +34,8 @@ class Pacer(Generic[R]):
     """One line of requests. Work is in the unit of `core.mvcc.weight.work_of`."""
 
     __slots__ = (
-        "_is_releasing", "_line_bytes", "_proposed_work", "_waiting", "line", "proposed",
-        "turn_work",
+        "_is_releasing", "_line_bytes", "_proposed_work", "_rest_ticks", "_waiting", "line",
+        "proposed", "turn_work",
     )  # fmt: skip
 
     def __init__(self, waiting: Container[int] = ()) -> None:
@@ -44,6 +49,7 @@ class Pacer(Generic[R]):
         self.line: deque[_Postponed[R]] = deque()
         self._line_bytes = 0
         self._is_releasing = False
+        self._rest_ticks = 0
 
     def is_due(self) -> bool:
         """Whether a request that waits may begin, or takes too much memory."""
@@ -62,6 +68,7 @@ class Pacer(Generic[R]):
         """Count the work of a request that has begun; of a proposal, until it has an outcome."""
         if sequence is None:
             self.turn_work += work
+            self._rest_after(work)
         else:
             self._proposed_work += work - self.proposed.get(sequence, 0)
             self.proposed[sequence] = work
@@ -72,6 +79,10 @@ class Pacer(Generic[R]):
         while self.line and self._has_room(self.turn_work):
             yield self._left(self.line.popleft())
         self._is_releasing = False
+
+    def tick(self) -> None:
+        """Let a rest go on."""
+        self._rest_ticks = max(0, self._rest_ticks - 1)
 
     def refusals(self, now_ms: int) -> Iterator[Reply]:
         """Answer the requests that have waited too long, and the newest beyond the memory."""
@@ -88,5 +99,10 @@ class Pacer(Generic[R]):
     def _has_room(self, turn_work: int) -> bool:
         if self._proposed_work >= TURN_WORK_MAX:
             for sequence in [each for each in self.proposed if each not in self._waiting]:
-                self._proposed_work -= self.proposed.pop(sequence)
-        return max(turn_work, self._proposed_work) < TURN_WORK_MAX
+                self._proposed_work -= (work := self.proposed.pop(sequence))
+                self._rest_after(work)
+        return not self._rest_ticks and max(turn_work, self._proposed_work) < TURN_WORK_MAX
+
+    def _rest_after(self, work: int) -> None:
+        if work >= LONG_WORK_MIN:
+            self._rest_ticks = _REST_TICKS

@@ -83,6 +83,12 @@ class CoreFuzzer(Fuzzer):
         self.node.advance(self.now_ms)
         return self.step(inputs.Ticked(self.now_ms))
 
+    def rest(self) -> Sequence[Effect]:
+        """Let the rest after a long request end; return what the next one in line then does."""
+        self.tick(0)
+        self.tick(0)
+        return self.work()
+
     def require_wakeup(self, at_ms: int, why: str) -> None:
         """Require that the node asks for a tick by this time."""
         due_ms = self.node.next_due_ms()

@@ -114,7 +114,8 @@ class KeysFuzzer(CoreFuzzer):
             return
         parts = (*request.success, *request.failure)
         effects = self._ask(0, txn, all(each.request_range.serializable for each in parts))
-        self._compare(answers_in(effects)[0], _outcome(lambda: self._oracle.txn(request)))
+        answers = answers_in(effects) or answers_in(self.rest())
+        self._compare(answers[0], _outcome(lambda: self._oracle.txn(request)))
 
     def _lease(self) -> None:
         lease, longest_s = self._draw.lease(), limits.LEASE_TTL_S_MAX
@@ -140,12 +141,14 @@ class KeysFuzzer(CoreFuzzer):
             self._compare(answers[0], self._oracle.call("Alarm", listed))
 
     def _write(self, request: Message, command: ops.Command | Failure) -> None:
+        effects: Sequence[Effect] = ()
+        if isinstance(command, ops.Txn):
+            # Only the member whose client waits reads a transaction's ranges.
+            effects = self.step(inputs.CommandReceived(0, command, 0)) or self.rest()
         due = _outcome(lambda: self._oracle.call("", request))
         if isinstance(command, Failure):
             self.note(request, "->", command)
         if isinstance(command, ops.Txn):
-            # Only the member whose client waits reads a transaction's ranges.
-            effects = self.step(inputs.CommandReceived(0, command, 0))
             for (number,) in only(ReadIndex, effects):  # NOSPACE refuses as of a linearizable read.
                 effects = self.step(inputs.ReadReady(number, self.state.applied_index))
             for proposal in only(Propose, effects):

@@ -141,4 +141,4 @@ class KvRequests(Keys):
         return (b"", b"") if self.odds(0.01) else self.span()
 
     def _enum(self, name: str, count: int, unknown: int = -1) -> int:
-        return self.pick(unknown, count) if self.odds(0.03) else self.vary(name, *range(count))
+        return self.pick(unknown, count, 256) if self.odds(0.03) else self.vary(name, *range(count))

@@ -45,6 +45,7 @@ def _limits(size: int) -> Iterator[tuple[object, str, object]]:
     yield long_reads, "hash_step", partial(hashing.hash_step, keys=4 * size)
     yield node, "scrub_step", partial(compaction.scrub_step, revisions=size)
     yield pacing, "TURN_WORK_MAX", 20 * size
+    yield pacing, "LONG_WORK_MIN", 200 * size
     shift = size.bit_length()
     yield changelog, "CHANGE_CHUNK_REVISIONS", 1 << shift
     yield changelog, "_SHIFT", shift

@@ -105,6 +105,31 @@ def test_costly_reads_are_answered_a_few_in_each_slice_of_work(world: World) -> 
     assert {type(each.answer) for turn in turns for each in turn} == {TxnAnswer}
 
 
+def test_after_a_long_read_the_next_waits_for_a_whole_tick(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pacing, "LONG_WORK_MIN", 200)
+    read, node = Txn((EVERY, EVERY), (Range(b"k0001", serializable=True),), ()), world.node
+    assert [len(node.step(QueryReceived(token, read))) for token in range(2)] == [1, 0]
+    assert (node.step(Ticked(1_000)), node.work(), node.has_work()) == ([], [], False)
+    assert world.offer(Put(b"cheap")) == PROPOSED
+    node.step(Ticked(1_050))
+    assert (node.has_work(), [each.token for each in node.work()]) == (True, [1])
+
+
+def test_after_a_long_write_the_next_waits_for_a_whole_tick(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pacing, "LONG_WORK_MIN", 200)
+    offer_all(world, Txn((EVERY, EVERY), (Put(b"a"),), ()), 2)
+    world.commit()
+    due = [world.node.has_work()]
+    for now_ms in (1_000, 1_050):
+        world.node.step(Ticked(now_ms))
+        due.append(world.node.has_work())
+    assert (due, world.outcome(world.node.work())) == ([False, False, True], PROPOSED)
+
+
 def test_a_proposal_that_is_lost_makes_room(world: World) -> None:
     offer_all(world, KEEP, 3)
     world.node.step(Lost([world.proposals[1].sequence]))
