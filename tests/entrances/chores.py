@@ -5,6 +5,7 @@ Each function raises FindingError if its task fails.
 
 import shutil
 import subprocess
+import time
 
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -17,6 +18,7 @@ from tests.entrances.scene import PASSWORD
 from tests.entrances.writer import PREFIX, PREFIX_END
 
 INTERNAL_ERRORS = "trine_internal_errors_total"
+_COMPARISONS = 30
 
 
 def scrape(cluster: Cluster, keeper: Keeper) -> None:
@@ -57,6 +59,23 @@ def back_up(cluster: Cluster, plan: Plan) -> None:
     cluster.command("snapshot", "restore", str(file), f"--data-dir={restored}")
     file.unlink()
     shutil.rmtree(restored)
+
+
+def compare_members(keeper: Keeper) -> None:
+    """Require one hash of all members' states, before a restart could hide a difference.
+
+    Leases end and members publish meanwhile, so the hashes need to be equal only once.
+    """
+    for _ in range(_COMPARISONS):
+        hashes = []
+        for number in range(MEMBERS):
+            keeper.call("Range", on=number, key=b"applied")
+            answer = keeper.call("Hash", on=number)
+            hashes.append((answer.header.revision, answer.hash))
+        if len(set(hashes)) == 1:
+            return
+        time.sleep(0.1)
+    raise FindingError(Verdict.DIFFERENT, "", f"revision and hash of each member: {hashes}")
 
 
 def start_again(cluster: Cluster, keeper: Keeper, plan: Plan) -> None:

@@ -16,6 +16,7 @@ class Verdict(Enum):
     INTERNAL_ERROR = "an internal error was counted"
     SLOW_WRITE = "a write waited too long"
     LOST_WRITE = "an acknowledged write was lost"
+    DIFFERENT = "members have different data"
     MEMORY = "memory ran away"
     NOT_STOPPED = "a member did not stop on SIGTERM"
     CHORE_FAILED = "an operator's task failed"

@@ -13,9 +13,10 @@ from contextlib import closing, suppress
 import apsw
 from attrs import evolve
 
-from core.apply import machine
+from core.apply import agreement, machine
 from net.etcd import handlers
 from net.etcd.health_service import HealthService
+from net.event_loop import proposals
 from net.transport.handshake import Handshakes
 from server.http import queries
 from server.http.endpoint import HttpEndpoint
@@ -74,6 +75,13 @@ def loses_a_put() -> None:
     handlers.decode_put = lambda message: decode_put(
         message.replace(PREFIX + b"00000001", PREFIX + b"mislaid!")
     )
+
+
+def logs_another_put() -> None:
+    """The log has other keys than the proposer applies, unnoticed. Needs --wire=python."""
+    agreement.Agreement.judge = lambda *_: agreement.Finding.FINE
+    encode = proposals.encode_pack
+    proposals.encode_pack = lambda payloads: encode(payloads).replace(PREFIX, b"stray!/")
 
 
 def starts_for_ever() -> None:

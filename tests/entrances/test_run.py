@@ -91,6 +91,7 @@ def test_a_member_that_ends_is_found_with_its_cause_and_its_replay(tmp_path: Pat
         ("hoards", Verdict.MEMORY, "grpc client /grpc.health.v1.Health/List"),
         ("ignores_sigterm", Verdict.NOT_STOPPED, "stop"),
         ("spoils_metrics", Verdict.CHORE_FAILED, "scrape"),
+        ("logs_another_put", Verdict.DIFFERENT, "comparing"),
         ("loses_a_put", Verdict.LOST_WRITE, "reading"),
     ],
 )

@@ -191,6 +191,8 @@ class Trial:
         chores.back_up(cluster, plan)
         self._pause_writer()
         chores.scrape(cluster, keeper)
+        self.stage = "comparing"
+        chores.compare_members(keeper)
         self.stage = "stop"
         cluster.stop(_STOP_S + self._write_s_max)
         self._sender.release()
