@@ -32,6 +32,7 @@ from core.model.limits import (
     TXN_OPS_MAX,
 )
 from core.model.operations import (
+    COMPARE_UNKNOWN,
     Compact,
     Compare,
     CompareResult,
@@ -232,6 +233,8 @@ def _require_types(txn: Txn) -> None:
                     _require_bytes(each)
                     if isinstance(each.operand, bytes) != (each.target == CompareTarget.VALUE):
                         raise TypeError(f"{each!r}: VALUE takes bytes, other targets a number")
+                    if not {each.result, each.target}.issubset(range(COMPARE_UNKNOWN + 1)):
+                        raise TypeError(f"{each!r} takes a CompareResult and a CompareTarget")
                 waiting += (*success, *failure)
             case Range() | Put() | DeleteRange() as operation:
                 _require_bytes(operation)

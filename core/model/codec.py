@@ -5,7 +5,9 @@ the proposal id (origin u64, sequence u64), then its fields: u32 lengths before 
 numbers, all big-endian. Kinds up to 10 and 32 are in use here, 16 to 22 by
 `core.model.member_codec`, 33 to 44 by `core.auth.command_codec`; up to 63 are reserved for users
 and roles, 64 is the management database's. Decoding returns exactly what was encoded or raises
-`CodecError`: a member that cannot read its log must not guess.
+`CodecError`: a member that cannot read its log must not guess. Encoding raises for a value that
+does not fit, and never cuts it: the proposer applies the command that it encoded, the others what
+they decode.
 """
 
 from struct import Struct, error as StructError
@@ -286,7 +288,7 @@ def _usual_txn(origin: int, sequence: int, txn: Txn) -> list[bytes] | None:
     parts = [
         _TXN_TO_KEY.pack(
             _TXN_KIND, origin, sequence, 1, 1, len(failure),
-            result & 0xFF, target & 0xFF, 0, len(key), len(range_end),
+            result, target, 0, len(key), len(range_end),
         ),
         key,
         range_end,
@@ -340,7 +342,7 @@ def _range_fields(op: Range) -> tuple[bytes, bytes, bytes]:
 def _append_compare(parts: list[bytes], compare: Compare) -> None:
     result, target, key, range_end, operand = compare
     is_bytes = isinstance(operand, bytes)
-    head = _COMPARE.pack(result & 0xFF, target & 0xFF, is_bytes, len(key), len(range_end))
+    head = _COMPARE.pack(result, target, is_bytes, len(key), len(range_end))
     if isinstance(operand, bytes):
         parts += (head, key, range_end, _U32.pack(len(operand)), operand)
     else:

@@ -48,6 +48,11 @@ class CompareTarget(IntEnum):
     LEASE = 4
 
 
+COMPARE_UNKNOWN = 255
+"""A command has one byte for a compare's result, and one for its target. All numbers without a
+name mean the same, so this one stands for those that do not fit."""
+
+
 class AlarmKind(IntEnum):
     """Kinds of alarm; numbers are etcd's."""
 

@@ -20,6 +20,7 @@ from core.auth.commands import (
     UserRevokeRole,
 )
 from core.model.operations import (
+    COMPARE_UNKNOWN,
     Compare,
     DeleteRange,
     Operation,
@@ -99,8 +100,12 @@ def _compare(message: pb.Compare) -> Compare:
         case 4:
             operand = message.lease
         case _:
-            operand = 0
-    return Compare(message.result, target, message.key, message.range_end, operand)
+            target, operand = _as_byte(target), 0
+    return Compare(_as_byte(message.result), target, message.key, message.range_end, operand)
+
+
+def _as_byte(number: int) -> int:
+    return number if 0 <= number < COMPARE_UNKNOWN else COMPARE_UNKNOWN
 
 
 def _operation(message: pb.RequestOp) -> Operation:

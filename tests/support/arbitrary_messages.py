@@ -12,7 +12,7 @@ from google.protobuf.message import Message
 
 INT64 = (0, 0, 1, 2, 3, 5, 8, -1, -2, (1 << 63) - 1, -(1 << 63), 1 << 32, 9_000_000_001)
 UINT64 = (0, 1, 2, 77, (1 << 64) - 1)
-ENUM_STRANGE = (-1, 5, 7, 99)
+ENUM_STRANGE = (-1, 5, 7, 99, 256, 258, -(1 << 31))
 BYTES = (b"", b"\0", b"a", b"b", b"b\0", b"c", b"\xff", b"\xff\xff")
 TEXTS = ("", "3.6.0", "http://127.0.0.1:1", "\u2603")
 DEPTH_MAX = 5

@@ -5,9 +5,12 @@ import random
 import pytest
 from google.protobuf.message import DecodeError, Message
 
+from core.model import codec
+from core.model.checks import check_txn
+from core.model.limits import TXN_OPS_MAX
 from core.model.operations import Compare, DeleteRange, Put, Range, Txn
 from net.pb import decode, rpc_pb2 as pb
-from tests.support.arbitrary_messages import arbitrary
+from tests.support.arbitrary_messages import DEPTH_MAX, arbitrary
 
 UNKNOWN_FIELDS = b"\xfa\x3e\x03new" + b"\xf0\x3e\x07" + b"\xfd\x3e\1\2\3\4"
 """Fields 1006 to 1007, of three wire types, that no version of etcd knows."""
@@ -142,3 +145,20 @@ def test_the_last_of_a_field_that_comes_twice_counts() -> None:
 def test_bytes_that_are_no_message_are_refused_by_the_parser(data: bytes) -> None:
     with pytest.raises(DecodeError):
         pb.PutRequest.FromString(data)
+
+
+@pytest.mark.parametrize("number", [255, 256, 259, -1, -256, -(1 << 31), (1 << 31) - 1])
+def test_a_compare_that_fits_no_byte_stays_unknown(number: int) -> None:
+    message = pb.TxnRequest(compare=[pb.Compare(result=number, target=number, key=b"k")])
+    assert decode.txn_command(message).compares == (Compare(255, 255, b"k", b"", 0),)
+
+
+def test_other_members_read_from_the_log_what_the_proposer_applies() -> None:
+    """INV-CODEC-EXACT: the proposer applies its command without decoding its own entry."""
+    chance, proposed = random.Random(1), 0
+    for _ in range(1_500):
+        txn = decode.txn_command(arbitrary(chance, pb.TxnRequest, DEPTH_MAX - 2))
+        if check_txn(txn, TXN_OPS_MAX) is None:
+            proposed += bool(txn.compares)
+            assert codec.decode(codec.encode((1, 2), txn)).command == txn
+    assert proposed > 50
