@@ -7,7 +7,7 @@ import system; `core/__init__.py` calls `install`.
 
 import sys
 from collections.abc import Mapping, Sequence
-from functools import wraps
+from functools import partial, wraps
 from importlib import import_module
 from importlib.abc import InspectLoader, MetaPathFinder
 from importlib.machinery import ModuleSpec, PathFinder
@@ -279,6 +279,8 @@ MODULES: Final[Mapping[str, str]] = {
 """Each module that moved: its path in the first release, and its path today."""
 
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
+    "core.apply.auth": {"reform": "apply_auth_change"},
+    "core.apply.packs": {"apply_usual": "core.retired.apply_usual"},
     "core.cluster.peer_status": {"Contacts": "PeerStatus"},
     "core.cluster.pending_change": {
         "MembershipQueue.is_mute": "refuses_as_learner",
@@ -299,6 +301,19 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "WatchProgressAsked": "WatchProgressReceived",
     },
     "core.model.incremental": {"Piecework": "IncrementalJob", "Piecemeal": "Steps"},
+    "core.mvcc.writes": {"put_one": "core.retired.put_one"},
+    "core.node": {
+        "HAND_OVER_AGAIN_MS": "core.cluster.hand_over.HAND_OVER_AGAIN_MS",
+        "Node.expired_count": ".applier.expired_count",
+        "Node.has_room": ".hand_over.has_room",
+        "Node.on_disk_room": ".hand_over.on_disk_room",
+        "Node.propose": ".proposals.propose",
+        "Node.on_command": ".commands.on_command",
+        "Node.on_commands": ".commands.on_commands",
+        "Node.on_query": ".queries.on_query",
+        "Node.on_read_lost": ".queries.on_read_lost",
+        "Node.on_read_ready": ".queries.on_read_ready",
+    },
     "core.requests.leader_requests": {"Questions": "ForwardedRequests"},
     "core.requests.local_queries": {"answer_whole": "answer_query"},
     "core.requests.long_reads": {"Slices": "LongReads"},
@@ -664,8 +679,10 @@ class _Renamed(InspectLoader):
                     _Adapter(path, name) if path and new[0] != "." else _same_as(new.lstrip("."))
                 )
                 setattr(getattr(module, owner), attribute, alias)
+            elif path:
+                vars(module)["__getattr__"] = partial(_moved_name, module.__name__, self._names)
             else:
-                setattr(module, old, getattr(import_module(path) if path else module, name))
+                setattr(module, old, getattr(module, name))
         for kind, renamed in _keywords(module, self._names).items():
             if issubclass(kind, tuple):  # Hot paths make them by `core.model.tuples.new`.
                 _accept_keywords(kind, "__new__", renamed)
@@ -689,6 +706,14 @@ class _Adapter:
 
     def __set__(self, instance: object, value: object) -> None:
         getattr(import_module(self._path), self._name).__set__(instance, value)
+
+
+def _moved_name(module: str, names: Mapping[str, str], old: str) -> object:
+    """Return what a module has given to another one, which is imported only now."""
+    path, _, name = names.get(old, "").rpartition(".")
+    if not path:
+        raise AttributeError(f"module {module!r} has no attribute {old!r}")
+    return getattr(import_module(path), name)
 
 
 def _same_as(name: str) -> property:

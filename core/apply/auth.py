@@ -29,7 +29,9 @@ class TokenIssued(NamedTuple):
     log_index: int
 
 
-def reform(state: State, command: AuthChange) -> tuple[Answer, tuple[()], tuple[AuthChanged, ...]]:
+def apply_auth_change(
+    state: State, command: AuthChange
+) -> tuple[Answer, tuple[()], tuple[AuthChanged, ...]]:
     """Change users, roles, or whether requests are checked."""
     done = change(state.auth, command)
     if isinstance(done, Failure):

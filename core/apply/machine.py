@@ -1,4 +1,4 @@
-"""The state machine: `apply` is the only place where a command changes the state.
+"""The state machine: `apply` defines what each command does to the state.
 
 It returns for every command that can be decoded; an error is an answer, equal on all members. The
 command carries what it needs from outside (ids, terms).
@@ -7,10 +7,10 @@ command carries what it needs from outside (ids, terms).
 from collections.abc import Sequence
 from typing import NamedTuple, get_args
 
-from core.apply.auth import AuthChanged, TokenIssued, log_in, reform
+from core.apply.auth import AuthChanged, TokenIssued, apply_auth_change, log_in
 from core.apply.management import manage, revoke_removed
 from core.apply.membership import publish, reconfigure
-from core.apply.txn import check_put_against, delete_range, holds, run
+from core.apply.txn import check_put_against, delete_range, put, run
 from core.auth.commands import AuthChange, Authenticate
 from core.auth.permissions import refusal as denial
 from core.management.commands import ManagementChange
@@ -24,7 +24,6 @@ from core.model.answers import (
     LeaseRevokeAnswer,
     MembersAnswer,
     PutAnswer,
-    TxnAnswer,
 )
 from core.model.errors import (
     CORRUPT,
@@ -64,7 +63,7 @@ from core.model.tuples import new
 from core.mvcc.compaction import compact
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import Lease, State, add_lease, drop_lease
-from core.mvcc.writes import Writer, put_one
+from core.mvcc.writes import Writer
 
 
 class LeaseGranted(NamedTuple):
@@ -117,10 +116,8 @@ def apply(
 
     Without `reads` the ranges of a transaction return nothing; the state is the same.
     """
-    if state.alarms and (refused := _refused_by_alarm(state, command)):
-        return Applied(refused)
-    if state.auth.enabled:
-        if refused := denial(state, command):
+    if state.alarms or state.auth.enabled:
+        if refused := refusal_in_log(state, command):
             return Applied(refused)
         command = plain(command)
     # A class pattern costs several times as much (hot path).
@@ -162,7 +159,14 @@ def apply(
         case ManagementChange():
             return Applied(*manage(state, command.edits))
         case _:
-            return Applied(*reform(state, command))
+            return Applied(*apply_auth_change(state, command))
+
+
+def refusal_in_log(state: State, command: Command) -> Failure | None:
+    """Return why an alarm or the user's permissions refuse a command now; else None."""
+    if state.alarms and (refused := _refused_by_alarm(state, command)):
+        return refused
+    return denial(state, command) if state.auth.enabled else None
 
 
 def refusal_of_user(state: State, command: Command) -> Failure | None:
@@ -217,18 +221,11 @@ def _refused_by_alarm(state: State, command: Command) -> Failure | None:
 
 
 def apply_put(state: State, command: Put) -> Applied:
-    if (command.lease or command.ignore_value or command.ignore_lease) and (
-        failure := check_put_against(state, command)
-    ):
+    if failure := check_put_against(state, command):
         return Applied(failure)
-    key, value, lease, prev_kv, ignore_value, ignore_lease = command
-    if ignore_value:
-        value = state.index.live[key].value
-    if ignore_lease:
-        lease = state.index.live[key].lease
-    version, previous = put_one(state, key, value, lease)
-    answer = new(PutAnswer, (version.mod, previous if prev_kv else None))
-    return new(Applied, (answer, (version,), ()))
+    writer = Writer(state)
+    previous = put(command, writer)
+    return new(Applied, (new(PutAnswer, (writer.main, previous)), writer.commit(), ()))
 
 
 def apply_delete_range(state: State, command: DeleteRange) -> Applied:
@@ -239,18 +236,6 @@ def apply_delete_range(state: State, command: DeleteRange) -> Applied:
 
 
 def _txn(state: State, command: Txn, counts: PageCounts, reads: bool) -> Applied:
-    compares, success, failure = command
-    if len(compares) == 1:
-        held = holds(state, compares[0])
-        branch = success if held else failure
-        if len(branch) == 1 and type(put := branch[0]) is Put:
-            # Most transactions do a single put: no writer is needed (hot path).
-            key, value, lease, prev_kv, ignore_value, ignore_lease = put
-            if not ignore_value and not ignore_lease and (not lease or lease in state.leases):
-                version, previous = put_one(state, key, value, lease)
-                main = version.mod
-                answer = new(PutAnswer, (main, previous if prev_kv else None))
-                return new(Applied, (new(TxnAnswer, (main, held, (answer,))), (version,), ()))
     writer = Writer(state)
     ran = run(state, command, writer, counts, reads)
     return Applied(ran, writer.commit())

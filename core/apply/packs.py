@@ -1,35 +1,139 @@
-"""Applies a pack of several commands: consecutive usual puts in one loop, others one by one.
+"""Applies the commands of a committed pack in order, and answers this member's clients.
 
-State and results are those of `core.apply.machine.apply` for each command.
+Usual puts (`core.apply.usual_puts`) take one loop, whether there are one or many. Every other
+command goes to `core.apply.machine.apply`, and so does a usual put that writes nothing. That
+function is the specification: for a usual put it gives the same state and the same result.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
-from core.apply.machine import Applied
+from core.apply.machine import Applied, apply, plain, refusal_in_log
 from core.apply.usual_puts import applied_puts, usual_puts
+from core.events.effects import Effect, Erase, Reply
+from core.model.answers import Answer, CompactAnswer, LeaseRevokeAnswer
 from core.model.codec import Proposed
+from core.model.errors import TXN_READS_LEFT_OUT, Failure
+from core.model.operations import Compact, LeaseExpire, Put, Txn
+from core.model.records import Version
+from core.mvcc.compaction import is_scrubbed, scrub_step
 from core.mvcc.state import State
-from core.mvcc.writes import put_each
+from core.mvcc.writes import UsualPut, put_each
+from core.requests.admission import Admission
+from core.requests.node_view import NodeView
+from core.requests.pending_proposals import PendingProposals
 
 COMMANDS_MIN = 3
-"""Fewer commands cost less one by one."""
+"""From so many commands on, it pays to admit them together and to prefetch their keys."""
 
 
-def apply_usual(state: State, commands: Sequence[Proposed]) -> Iterator[tuple[int, list[Applied]]]:
-    """Apply consecutive usual puts; yield the place of the first, and their results.
+class Applier:
+    """Applies the log to the state, and frees what its compactions have made invisible."""
 
-    Before it goes on, the caller must apply the command after them, if there is one: it is no usual
-    put, or it writes nothing.
-    """
-    puts = usual_puts(commands)
-    state.index.prefetch([put[0] for put in puts if put is not None])
-    waiting, at = iter(puts), 0
-    while at < len(puts):
-        if puts[at] is None or state.alarms or state.auth.enabled:
-            next(waiting, None)
-            yield at, []
-        else:
-            versions = put_each(state, waiting)
-            yield at, applied_puts(puts[at : at + len(versions)], versions)
-            at += len(versions)
-        at += 1
+    def __init__(
+        self,
+        node: NodeView,
+        effects: list[Effect],
+        proposals: PendingProposals,
+        admission: Admission,
+        *,
+        on_facts: Callable[[Applied], None],
+        on_own: Callable[[int], None],
+    ) -> None:
+        """`on_own` gets the sequence number of each own proposal that is no write."""
+        self.expired_count = 0
+        """Number of leases that expired since this member started."""
+        self.physical: list[Reply] = []
+        """The answers to physical compactions, which wait until all is freed."""
+        self._node = node
+        self._effects = effects
+        self._proposals = proposals
+        self._admission = admission
+        self._on_facts = on_facts
+        self._on_own = on_own
+
+    def apply_pack(self, commands: Sequence[Proposed], index: int, term: int) -> list[Version]:
+        """Apply the pack at (index, term); return its changes in order."""
+        state, count = self._node.state, len(commands)
+        puts = usual_puts(_without_users(commands) if state.auth.enabled else commands)
+        if count >= COMMANDS_MIN:
+            state.index.prefetch([put[0] for put in puts if put is not None])
+        changes: list[Version] = []
+        remaining, at = iter(puts), 0
+        while at < count:
+            if puts[at] is None:
+                next(remaining)
+            else:
+                may_refuse = state.alarms or state.auth.enabled
+                allowed = _allowed(state, commands, at, remaining) if may_refuse else remaining
+                versions = put_each(state, allowed)
+                end = at + len(versions)
+                self._proposals.settle_puts(commands[at:end], applied_puts(puts[at:end], versions))
+                changes += versions
+                if (at := end) == count:
+                    break
+            changes += self._apply(commands[at], index, term)
+            at += 1
+        if count >= COMMANDS_MIN:
+            state.deltas.applied(changes)
+        return changes
+
+    def scrub(self) -> None:
+        """Free one slice of the compacted versions."""
+        state = self._node.state
+        numbers = scrub_step(state)
+        done = is_scrubbed(state)
+        self._effects.append(Erase(numbers, state.scrubbed_revision, done))
+        if done:
+            self.answer_physical()
+
+    def answer_physical(self) -> None:
+        """Answer the physical compactions: the state holds no compacted version any more."""
+        self._effects += self.physical
+        self.physical.clear()
+
+    def _apply(self, proposed: Proposed, index: int, term: int) -> Sequence[Version]:
+        """Apply one command and answer it; return its changes."""
+        (origin, sequence), command = proposed
+        node, bare = self._node, plain(command)
+        is_own = origin == node.config.origin
+        is_write = type(bare) is Txn or type(bare) is Put
+        # A transaction reads its ranges only for a client that waits here.
+        reads = is_own and is_write and self._may_read(sequence, bare)
+        applied = apply(node.state, command, index, term, node.counts, reads)
+        self._effects.append(applied)
+        answer: Answer = applied.answer
+        if applied.facts:
+            self._on_facts(applied)
+        if type(command) is LeaseExpire and type(answer) is LeaseRevokeAnswer:
+            self.expired_count += 1
+        if is_own:
+            if not is_write:
+                self._on_own(sequence)
+            elif not reads and type(answer) is not Failure:
+                answer = TXN_READS_LEFT_OUT
+            if type(answer) is CompactAnswer and type(bare) is Compact and bare.physical:
+                if (token := self._proposals.waiters.pop(sequence, None)) is not None:
+                    self.physical.append(Reply(token, answer))
+            else:
+                self._proposals.settle(sequence, answer)
+        return applied.changes
+
+    def _may_read(self, sequence: int, write: object) -> bool:
+        """Whether a client waits for a write, and its reads are still within the limits."""
+        if sequence not in self._proposals.waiters:
+            return False
+        if type(write) is not Txn or sequence not in self._admission.writes.proposed:
+            return True
+        return self._admission.may_read(self._node.state, write, self._node.counts)
+
+
+def _without_users(commands: Sequence[Proposed]) -> list[Proposed]:
+    return [Proposed(name, plain(command)) for name, command in commands]
+
+
+def _allowed(
+    state: State, commands: Sequence[Proposed], first: int, puts: Iterator[UsualPut | None]
+) -> Iterator[UsualPut | None]:
+    """Yield the puts from position `first` on; None for one that an alarm or auth refuses now."""
+    for at, put in enumerate(puts, first):
+        yield None if put is None or refusal_in_log(state, commands[at].command) else put

@@ -16,7 +16,7 @@ from operator import attrgetter
 
 from core.model.prefetch import prefetch
 from core.model.records import Version
-from core.mvcc.ordered import OrderedKeys, add_all, ordered, remove_all
+from core.mvcc.ordered import OrderedKeys, add_all, add_each, ordered, remove_all
 
 _key = attrgetter("key")
 _mod = attrgetter("mod")
@@ -62,8 +62,8 @@ class KeyIndex:
 
     def order(self, created: list[bytes]) -> None:
         """Finish `create` for keys that the caller has entered into `live`."""
-        for key in sorted(created):
-            self._keys.add(key)
+        add_each(self._keys, created)
+        for key in created:
             if key in self.history:
                 self._dead.discard(key)
 

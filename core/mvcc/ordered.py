@@ -1,7 +1,7 @@
 """Typed interface of sortedcontainers.SortedList, for sorted keys with positions.
 
 The library has no types; this module alone uses it. It adds and removes keys one by one, at 1 to
-2 us each, so `add_all` and `remove_all` work on its sublists (`_lists`, with their `_maxes`).
+2 us each, so the functions here work on its sublists (`_lists`, with their `_maxes`).
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -50,6 +50,25 @@ def ordered(keys: Iterable[bytes] = ()) -> OrderedKeys:
     """Return these keys in order; O(n log n), O(n) if they are sorted."""
     made: OrderedKeys = SortedList(keys)  # pyright: ignore[reportAssignmentType]  # untyped library
     return made
+
+
+def add_each(keys: OrderedKeys, added: list[bytes]) -> None:
+    """Add a few keys in any order, none of which is there. Unlike `add_all` it keeps positions."""
+    inner: Any = keys
+    maxes, sublists, length_max = inner._maxes, inner._lists, 2 * inner._load
+    if not maxes:
+        inner.update(added)
+        return
+    for key in added:
+        place = bisect_right(maxes, key)
+        if place == len(maxes):
+            place -= 1
+            maxes[place] = key
+        sublist = sublists[place]
+        insort(sublist, key)
+        if inner._index or len(sublist) > length_max:
+            inner._expand(place)
+    inner._len += len(added)
 
 
 def add_all(keys: OrderedKeys, added: list[bytes]) -> None:

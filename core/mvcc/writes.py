@@ -114,23 +114,8 @@ class Writer:
         return tuple(changes)
 
 
-def put_one(state: State, key: bytes, value: bytes, lease: int) -> tuple[Version, Version | None]:
-    """Write one key as a revision of its own; return the new version and the one it replaces.
-
-    The same as a `Writer` with one put, without the writer: most commands are a single put.
-    """
-    main = state.revision + 1
-    previous = state.index.live.get(key)
-    version = place_version(state, main, key, value, lease, previous)
-    superseded = 0 if previous is None else len(previous.framed) + VERSION_COST_BYTES
-    state.changes.append(version, superseded, 0)
-    state.revision = main
-    state.logged_count = state.change_count
-    return version, previous
-
-
 def put_each(state: State, puts: Iterator[UsualPut | None]) -> list[Version]:
-    """Do `put_one` for each put, at half the cost; return the new versions.
+    """Write each put as a revision of its own, as a `Writer` would; return the new versions.
 
     Stops after taking the first item that is None, has an unknown lease, or whose condition fails.
     """

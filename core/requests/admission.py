@@ -13,7 +13,6 @@ from operator import itemgetter
 from core.apply.machine import plain
 from core.apply.usual_puts import usual_puts
 from core.auth.commands import RoleGrantPermission, UserGrantRole
-from core.auth.permissions import refusal
 from core.auth.users import escaped_size, user_row
 from core.events.effects import Reply
 from core.events.inputs import CommandReceived, QueryReceived
@@ -23,10 +22,6 @@ from core.model.errors import REQUEST_TOO_LARGE, TOO_MANY_REQUESTS, TXN_READS_TO
 from core.model.limits import (
     ALARMS_MAX,
     AUTH_ROW_BYTES_MAX,
-    ENCODED_PER_BYTE_MAX,
-    GROWTH_PER_BYTE_MAX,
-    PACK_BYTES_MAX,
-    PROPOSALS_WAITING_MAX,
 )
 from core.model.operations import (
     AlarmSet,
@@ -40,7 +35,6 @@ from core.model.operations import (
     Put,
     Txn,
 )
-from core.model.settings import NodeConfig
 from core.model.tuples import new
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
@@ -52,33 +46,14 @@ _LINE_BYTES = 16
 _NEVER_REFUSED = frozenset((DeleteRange, LeaseGrant, LeaseRevoke))
 """Frequent commands to which `Admission` has no objection."""
 _command: Callable[[CommandReceived], Command] = itemgetter(1)
-_size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
 
 
-def needs_no_look(
-    state: State, config: NodeConfig, received: Sequence[CommandReceived], waiting: int
-) -> bool:
-    """Whether all these commands are far from every limit and alarm, permitted, and harmless.
-
-    `waiting`: the number of proposals without an outcome.
-    """
-    largest = max(map(_size_bytes, received))
-    if (
-        state.alarms
-        or waiting + len(received) > PROPOSALS_WAITING_MAX
-        or config.quota_bytes - state.resident_bytes <= GROWTH_PER_BYTE_MAX * (largest + 1)
-        or largest > config.request_bytes_max
-        or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX
-    ):
-        return False
+def are_harmless(received: Sequence[CommandReceived]) -> bool:
+    """Whether `is_harmless` holds for all these commands."""
+    # Usual puts are harmless, and the native module recognises them at a fraction of the cost.
     commands = [*map(_command, received)]
-    if state.auth.enabled:
-        if any(map(refusal, repeat(state), commands)):
-            return False
-        commands = [*map(plain, commands)]
-    # Usual puts are harmless, and the native module knows them at a fraction of the cost.
     unnamed = [*map(new, repeat(Proposed), zip(repeat(None), commands))]
-    return all(usual_puts(unnamed)) or all(map(is_harmless, commands))
+    return all(usual_puts(unnamed)) or all(map(is_harmless, map(plain, commands)))
 
 
 def is_harmless(command: Command) -> bool:
@@ -203,9 +178,9 @@ class Admission:
             return None
         return TXN_READS_TOO_MUCH
 
-    def may_read(self, state: State, write: Put | Txn, counts: PageCounts) -> bool:
+    def may_read(self, state: State, write: Txn, counts: PageCounts) -> bool:
         """Whether the reads of an admitted write are still within the limits."""
-        if isinstance(write, Put) or is_light(write):
+        if is_light(write):
             return True
         return not is_too_heavy(state, write, counts, self._put_bytes_max, compares=False)
 

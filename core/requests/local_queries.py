@@ -1,6 +1,6 @@
 """Answers to queries that need one look at the state.
 
-Pure functions. `core.node` handles queries that are read in slices or need the leader.
+Pure functions. `core.requests.queries` handles queries that are read in slices or need the leader.
 """
 
 from core.apply.txn import run

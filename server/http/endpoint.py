@@ -265,7 +265,7 @@ class HttpEndpoint:
         metrics.connections = len(reactor)
         metrics.client_received_bytes_total = reactor.received_bytes_total
         metrics.client_sent_bytes_total = reactor.sent_bytes_total
-        metrics.lease_expired_total = node.expired_count
+        metrics.lease_expired_total = node.applier.expired_count
         metrics.auth_revision = node.state.auth.revision
         backups_s = (row.time for row in state.management.rows(Backup))
         metrics.backup_last_success_s = max([metrics.backup_own_success_s, *backups_s])

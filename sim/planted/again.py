@@ -16,6 +16,7 @@ from core import node
 from core.events import inputs
 from core.events.inputs import QueryReceived
 from core.model.operations import Range as CoreRange
+from core.requests.queries import Queries
 from sim.environment.swapping import swapped
 from sim.histories.ops import Admin, Put, Range
 from sim.plans.plan import Plan
@@ -115,13 +116,16 @@ def revision_reused_after_an_install() -> Generator[None]:
 )
 def removed_member_answers_reads() -> Generator[None]:
     """A removed member answers linearizable reads from its own state."""
-    ask_node = node.Node.on_query
+    ask_node = Queries.on_query
 
-    def alone(self: node.Node, given: QueryReceived) -> None:
-        if isinstance(given.query, CoreRange) and self.config.member_id in self.state.removed:
-            self._answer(given)
+    def alone(self: Queries, given: QueryReceived) -> None:
+        if (
+            isinstance(given.query, CoreRange)
+            and self._node.config.member_id in self._node.state.removed
+        ):
+            self.answer(given)
         else:
             ask_node(self, given)
 
-    with swapped(node.Node, "on_query", alone):
+    with swapped(Queries, "on_query", alone):
         yield

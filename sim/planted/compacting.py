@@ -5,8 +5,7 @@
 
 from collections.abc import Generator
 
-from core import node
-from core.apply import machine
+from core.apply import machine, packs
 from core.model.answers import RangeAnswer
 from core.model.errors import Failure
 from core.model.operations import Range as CoreRange
@@ -15,6 +14,7 @@ from core.mvcc.compaction import compact as shipped_compact, scrub_step as shipp
 from core.mvcc.delta import delta_of
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
+from core.requests import queries
 from core.watch.hub import WatchHub
 from sim.environment.swapping import swapped
 from sim.histories.ops import Compact, Delete, Put, Range
@@ -98,7 +98,7 @@ def compaction_drops_its_tombstone() -> Generator[None]:
             state.changes.replace(target, kept)
         return dead
 
-    with swapped(node, "scrub_step", greedy):
+    with swapped(packs, "scrub_step", greedy):
         yield
 
 
@@ -118,7 +118,7 @@ def compacted_reads_are_answered() -> Generator[None]:
             return past(state, query, counts, state.revision)
         return read(state, query, counts, header_revision)
 
-    with swapped(node, "read", lenient):
+    with swapped(queries, "read", lenient):
         yield
 
 
@@ -139,7 +139,7 @@ def reads_at_the_compact_revision_are_refused() -> Generator[None]:
             return COMPACTED
         return read(state, query, counts, header_revision)
 
-    with swapped(node, "read", strict):
+    with swapped(queries, "read", strict):
         yield
 
 

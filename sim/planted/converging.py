@@ -7,7 +7,7 @@ from collections.abc import Generator
 from hashlib import sha1
 
 from core import node
-from core.apply import machine
+from core.apply import machine, packs
 from core.apply.machine import Applied, LeaseGone, apply
 from core.events import inputs
 from core.events.inputs import Committed
@@ -21,6 +21,7 @@ from core.mvcc.writes import Writer
 from sim.environment.swapping import swapped
 from sim.histories.ops import Grant, Put as AskPut, Revoke, Txn as AskTxn
 from sim.planted.bug import Catalogue, ask, fault, script
+from sim.runs.small_limits import without_usual_puts
 
 CONVERGING = Catalogue()
 
@@ -59,7 +60,11 @@ def apply_reads_the_clock() -> Generator[None]:
             command = command._replace(value=command.value + late)
         return apply(state, command, index, term, counts, reads)
 
-    with swapped(node.Node, "on_committed", noting), swapped(node, "apply", timed):
+    with (
+        without_usual_puts(),
+        swapped(node.Node, "on_committed", noting),
+        swapped(packs, "apply", timed),
+    ):
         yield
 
 

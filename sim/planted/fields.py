@@ -5,7 +5,6 @@ None has options: the plans that must find them are drawn as for a run without a
 
 from collections.abc import Generator
 
-from core import node
 from core.apply import machine, txn
 from core.apply.machine import Applied, apply_put
 from core.apply.txn import delete_range, holds
@@ -28,7 +27,7 @@ from core.mvcc import ranges
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
 from core.mvcc.writes import Writer
-from core.requests import local_queries
+from core.requests import local_queries, queries
 from sim.environment.swapping import swapped
 from sim.histories.ops import Compare, Delete, Grant, Put, Range as AskRange, Txn
 from sim.planted.bug import Catalogue, ask, fault, script
@@ -90,7 +89,7 @@ def the_highest_mod_revision_is_left_out() -> Generator[None]:
         query = query._replace(max_mod=query.max_mod and query.max_mod - 1)
         return read(state, query, counts, header_revision)
 
-    with swapped(node, "read", stricter), swapped(local_queries, "read", stricter):
+    with swapped(queries, "read", stricter), swapped(local_queries, "read", stricter):
         yield
 
 
@@ -110,7 +109,7 @@ def counts_stop_at_the_limit() -> Generator[None]:
             return answer._replace(total=min(answer.total, query.limit))
         return answer
 
-    with swapped(node, "read", limited), swapped(local_queries, "read", limited):
+    with swapped(queries, "read", limited), swapped(local_queries, "read", limited):
         yield
 
 

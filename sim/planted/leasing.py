@@ -16,6 +16,7 @@ from core.model.operations import LeaseKeepAlive
 from core.model.records import Version
 from core.mvcc.state import Lease, State, drop_lease
 from core.mvcc.writes import Writer
+from core.requests.queries import Queries
 from sim.environment.swapping import swapped
 from sim.histories.ops import Grant, KeepAlive, Put, Range, Revoke
 from sim.plans.plan import Item
@@ -232,15 +233,15 @@ def promotion_does_not_extend() -> Generator[None]:
 )
 def deposed_leader_confirms_keepalive() -> Generator[None]:
     """A leader answers keepalives without confirmation by a quorum."""
-    ask_node = node.Node.on_query
+    ask_node = Queries.on_query
 
-    def trusting(self: node.Node, given: QueryReceived) -> None:
-        if isinstance(given.query, LeaseKeepAlive) and self.leading_term:
-            self._answer(given)
+    def trusting(self: Queries, given: QueryReceived) -> None:
+        if isinstance(given.query, LeaseKeepAlive) and self._node.leading_term:
+            self.answer(given)
         else:
             ask_node(self, given)
 
-    with unnoticed(), swapped(node.Node, "on_query", trusting):
+    with unnoticed(), swapped(Queries, "on_query", trusting):
         yield
 
 

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
-from core import node
 from core.events.effects import Notify, Propose, Reply
 from core.events.watch_types import Events
 from core.model.answers import RangeAnswer
@@ -16,6 +15,7 @@ from core.model.codec import Proposed
 from core.model.operations import Command, Put
 from core.model.records import Version
 from core.mvcc import writes
+from core.requests import pending_proposals
 from net.etcd import port
 from net.etcd.encode import Encoder
 from net.event_loop import proposals
@@ -53,7 +53,7 @@ def native_encodes_a_byte_too_few() -> Generator[None]:
     def wrong(encode: Callable[..., bytes], proposal: object, command: Command) -> bytes:
         return encode(proposal, _cut(command))
 
-    with _around(node, "encode", wrong):
+    with _around(pending_proposals, "encode", wrong):
         yield
 
 

@@ -6,7 +6,6 @@
 from collections.abc import Callable, Generator, Sequence
 from copy import copy
 
-from core import node
 from core.apply import auth, machine
 from core.auth import users
 from core.auth.commands import AuthChange
@@ -25,6 +24,9 @@ from core.model.operations import (
     Txn,
 )
 from core.mvcc.state import State
+from core.requests import commands, queries
+from core.requests.commands import Commands
+from core.requests.queries import Queries
 from sim.environment.swapping import swapped
 from sim.histories.ops import Json
 from sim.plans.plan import Item, Plan
@@ -62,7 +64,7 @@ def rights_are_those_at_admission() -> Generator[None]:
     def noting(
         state: State, command: AuthChange
     ) -> tuple[Answer, tuple[()], tuple[auth.AuthChanged, ...]]:
-        done = auth.reform(state, command)
+        done = auth.apply_auth_change(state, command)
         now = state.auth
         known[now.revision] = Auth(now.enabled, now.revision, dict(now.users), dict(now.roles))
         return done
@@ -73,25 +75,25 @@ def rights_are_those_at_admission() -> Generator[None]:
             state.auth = known[command.auth_revision]
         return refusal(state, command)
 
-    with swapped(machine, "reform", noting), swapped(machine, "denial", earlier):
+    with swapped(machine, "apply_auth_change", noting), swapped(machine, "denial", earlier):
         yield
 
 
 @PERMITTING.bug("auth", klass="auth/revoked", budget=4, auth=True, directed=_revoking(writes=False))
 def reads_keep_the_rights_of_their_arrival() -> Generator[None]:
     """A read is checked when it arrives at a member that may lag, and not when it is answered."""
-    take = node.Node.on_query
+    take = Queries.on_query
     admitted: dict[int, Query] = {}
 
-    def arriving(self: node.Node, given: QueryReceived) -> None:
-        if self.state.auth.enabled and refusal(self.state, given.query) is None:
+    def arriving(self: Queries, given: QueryReceived) -> None:
+        if self._node.state.auth.enabled and refusal(self._node.state, given.query) is None:
             admitted[id(given.query)] = given.query
         take(self, given)
 
     def remembering(state: State, query: Query) -> Failure | None:
         return None if admitted.get(id(query)) is query else refusal(state, query)
 
-    with swapped(node.Node, "on_query", arriving), swapped(node, "refusal", remembering):
+    with swapped(Queries, "on_query", arriving), swapped(queries, "refusal", remembering):
         yield
 
 
@@ -118,7 +120,11 @@ def only_the_first_operation_is_checked() -> Generator[None]:
                 pass
         return refusal(state, request)
 
-    with swapped(machine, "denial", brief), swapped(node, "refusal", brief):
+    with (
+        swapped(machine, "denial", brief),
+        swapped(queries, "refusal", brief),
+        swapped(commands, "refusal", brief),
+    ):
         yield
 
 
@@ -156,13 +162,13 @@ def only_the_last_permission_counts() -> Generator[None]:
 )
 def a_lagging_member_refuses_at_once() -> Generator[None]:
     """A member refuses a write by the rights that it knows, without catching up first."""
-    take = node.Node.on_command
+    take = Commands.on_command
 
-    def hasty(self: node.Node, given: CommandReceived) -> None:
-        if refused := machine.refusal_of_user(self.state, given.command):
+    def hasty(self: Commands, given: CommandReceived) -> None:
+        if refused := machine.refusal_of_user(self._node.state, given.command):
             self._effects.append(Reply(given.token, refused))
         else:
             take(self, given)
 
-    with swapped(node.Node, "on_command", hasty):
+    with swapped(Commands, "on_command", hasty):
         yield

@@ -5,7 +5,6 @@
 
 from collections.abc import Generator
 
-from core import node
 from core.events.inputs import QueryReceived, ReadReady
 from core.lease.lessor import Lessor
 from core.model.answers import LeaseTimeToLiveAnswer, RangeAnswer
@@ -14,8 +13,9 @@ from core.model.operations import LeaseTimeToLive, Query, Range as CoreRange
 from core.mvcc.listing import Listing, next_slice
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
-from core.requests import local_queries, long_reads
+from core.requests import local_queries, long_reads, queries
 from core.requests.local_queries import is_local
+from core.requests.queries import Queries
 from core.requests.read_index import PendingReads
 from sim.environment.swapping import swapped
 from sim.histories.ops import Grant, Put, Range, TimeToLive
@@ -78,15 +78,15 @@ def _delays(mean_ms: int) -> tuple[Item, ...]:
 )
 def leader_reads_alone() -> Generator[None]:
     """A leader answers reads without confirmation by a quorum."""
-    ask_node = node.Node.on_query
+    ask_node = Queries.on_query
 
-    def trusting(self: node.Node, given: QueryReceived) -> None:
-        if isinstance(given.query, CoreRange) and self.leading_term:
-            self._answer(given)
+    def trusting(self: Queries, given: QueryReceived) -> None:
+        if isinstance(given.query, CoreRange) and self._node.leading_term:
+            self.answer(given)
         else:
             ask_node(self, given)
 
-    with unnoticed(), swapped(node.Node, "on_query", trusting):
+    with unnoticed(), swapped(Queries, "on_query", trusting):
         yield
 
 
@@ -110,22 +110,22 @@ def leader_reads_alone() -> Generator[None]:
 )
 def leader_trusts_its_last_round() -> Generator[None]:
     """A leader trusts a quorum's confirmation of its last read for 10 s (etcd #20418)."""
-    ask_node, ready = node.Node.on_query, node.Node.on_read_ready
+    ask_node, ready = Queries.on_query, Queries.on_read_ready
 
-    def confirmed(self: node.Node, given: ReadReady) -> None:
-        vars(self)["confirmed_ms"] = self.now_ms
+    def confirmed(self: Queries, given: ReadReady) -> None:
+        vars(self)["confirmed_ms"] = self._node.now_ms
         ready(self, given)
 
-    def trusting(self: node.Node, given: QueryReceived) -> None:
+    def trusting(self: Queries, given: QueryReceived) -> None:
         since: int = vars(self).get("confirmed_ms", -TRUSTED_MS)
-        fresh = self.now_ms - since < TRUSTED_MS
-        if isinstance(given.query, CoreRange) and self.leading_term and fresh:
-            self._answer(given)
+        fresh = self._node.now_ms - since < TRUSTED_MS
+        if isinstance(given.query, CoreRange) and self._node.leading_term and fresh:
+            self.answer(given)
         else:
             ask_node(self, given)
 
-    asks = swapped(node.Node, "on_query", trusting)
-    with unnoticed(), asks, swapped(node.Node, "on_read_ready", confirmed):
+    asks = swapped(Queries, "on_query", trusting)
+    with unnoticed(), asks, swapped(Queries, "on_read_ready", confirmed):
         yield
 
 
@@ -142,7 +142,7 @@ def any_member_answers_reads() -> Generator[None]:
     def careless(query: Query) -> bool:
         return isinstance(query, CoreRange) or is_local(query)
 
-    with swapped(node, "is_local", careless):
+    with swapped(queries, "is_local", careless):
         yield
 
 
@@ -236,7 +236,7 @@ def reads_of_the_past_show_now() -> Generator[None]:
             query = query._replace(revision=0)
         return read(state, query, counts, header_revision)
 
-    with swapped(node, "read", forgetful), swapped(local_queries, "read", forgetful):
+    with swapped(queries, "read", forgetful), swapped(local_queries, "read", forgetful):
         yield
 
 

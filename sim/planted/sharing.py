@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Generator
 
-from core import node
+from core.apply import packs
 from core.apply.machine import Applied, apply
 from core.events.watch_types import Progress, WatchCreate, WatchStream
 from core.model.operations import Command, LeaseExpire
@@ -97,5 +97,5 @@ def expiry_ends_a_lease_granted_again() -> Generator[None]:
             command = command._replace(generation=lease.generation)
         return apply(state, command, index, term, counts, reads)
 
-    with swapped(node, "apply", by_id):
+    with swapped(packs, "apply", by_id):
         yield

@@ -8,7 +8,6 @@ from typing import Any
 
 from attrs import evolve
 
-from core import node
 from core.apply import machine
 from core.model.answers import Answer, DeleteAnswer
 from core.model.ids import MemberId
@@ -19,6 +18,7 @@ from core.mvcc.changelog import ChangeLog, Entry
 from core.mvcc.loading import Facts, Row
 from core.mvcc.quota import cost_of
 from core.mvcc.state import State
+from core.requests import commands
 from net.backup import etcd_snapshot
 from net.backup.facts import facts_in
 from net.disk import Disk
@@ -198,7 +198,7 @@ def else_branches_are_not_weighed() -> Generator[None]:
     def light(command: Command) -> int:
         return cost_of(command._replace(failure=()) if type(command) is CoreTxn else command)
 
-    with swapped(node, "cost_of", light):
+    with swapped(commands, "cost_of", light):
         yield
 
 

@@ -29,10 +29,11 @@ from core.model.records import Version, put_version
 from core.mvcc import ranges, writes
 from core.mvcc.ranges import PageCounts, read
 from core.mvcc.state import State
+from core.requests.commands import Commands
 from sim.environment.swapping import swapped
 from sim.histories.ops import Compare as AskCompare, Delete, Put as AskPut, Range, Txn as AskTxn
 from sim.planted.bug import Catalogue, ask, fault, script
-from sim.runs.small_limits import as_long_packs
+from sim.runs.small_limits import as_long_packs, without_usual_puts
 
 WRITING = Catalogue()
 
@@ -51,17 +52,17 @@ WRITING = Catalogue()
 )
 def compare_at_propose() -> Generator[None]:
     """A transaction's comparisons are evaluated when it is proposed, not when applied."""
-    offer = node.Node.on_command
+    offer = Commands.on_command
 
-    def hasty(self: node.Node, given: CommandReceived) -> None:
+    def hasty(self: Commands, given: CommandReceived) -> None:
         command = given.command
         if type(command) is Txn:
-            held = all(_holds(self.state, compare) for compare in command.compares)
+            held = all(_holds(self._node.state, compare) for compare in command.compares)
             never = Compare(CompareResult.LESS, CompareTarget.VERSION, b"\x00", b"", 0)
             command = command._replace(compares=() if held else (never,))
         offer(self, given._replace(command=command))
 
-    with swapped(node.Node, "on_command", hasty), swapped(node.Node, "admits_all", _never):
+    with swapped(Commands, "on_command", hasty), swapped(node.Node, "admits_all", _never):
         yield
 
 
@@ -99,7 +100,7 @@ def version_not_reset() -> Generator[None]:
         with swapped(writes, "put_version", counted):
             return place(state, main, key, value, lease, previous)
 
-    with swapped(writes, "place_version", counting_on):
+    with without_usual_puts(), swapped(writes, "place_version", counting_on):
         yield
 
 
@@ -165,7 +166,7 @@ def create_revision_moves() -> Generator[None]:
     ) -> Version:
         return put_version(key, value, mod, mod, version, lease, number)
 
-    with swapped(writes, "put_version", moving):
+    with without_usual_puts(), swapped(writes, "put_version", moving):
         yield
 
 
@@ -210,17 +211,20 @@ def prev_kv_is_the_new_one() -> Generator[None]:
 )
 def answers_before_commit() -> Generator[None]:
     """A put is answered when it is proposed, before it is committed."""
-    offer = node.Node.on_command
+    offer = Commands.on_command
 
-    def hasty(self: node.Node, given: CommandReceived) -> None:
-        before = self._sequence
+    def hasty(self: Commands, given: CommandReceived) -> None:
+        before = self._proposals.sequence
         offer(self, given)
-        proposed = self._sequence > before and self._sequence in self._waiting
+        proposed = (
+            self._proposals.sequence > before
+            and self._proposals.sequence in self._proposals.waiters
+        )
         if proposed and type(given.command) is Put and not given.command.prev_kv:
-            token = self._waiting.pop(self._sequence)
-            self._effects.append(Reply(token, PutAnswer(self.state.revision + 1, None)))
+            token = self._proposals.waiters.pop(self._proposals.sequence)
+            self._effects.append(Reply(token, PutAnswer(self._node.state.revision + 1, None)))
 
-    with swapped(node.Node, "on_command", hasty), swapped(node.Node, "admits_all", _never):
+    with swapped(Commands, "on_command", hasty), swapped(node.Node, "admits_all", _never):
         yield
 
 

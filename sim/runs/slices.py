@@ -8,7 +8,7 @@ from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-from core import node
+from core.apply import packs
 from core.lease import lessor, listing as lease_listing
 from core.mvcc import changelog, compaction, hashing, listing, loading, ranges, streaming
 from core.requests import long_reads, pacing
@@ -43,7 +43,7 @@ def _limits(size: int) -> Iterator[tuple[object, str, object]]:
     yield streaming, "STREAM_CHUNK_BYTES", 50 * size
     yield ranges, "PAGE_COUNTS_KEPT", size
     yield long_reads, "hash_step", partial(hashing.hash_step, keys=4 * size)
-    yield node, "scrub_step", partial(compaction.scrub_step, revisions=size)
+    yield packs, "scrub_step", partial(compaction.scrub_step, revisions=size)
     yield pacing, "TURN_WORK_MAX", 20 * size
     yield pacing, "LONG_WORK_MIN", 200 * size
     shift = size.bit_length()

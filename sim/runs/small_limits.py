@@ -1,10 +1,10 @@
 """Lowers the sizes from which the product treats data as much, so that short runs get there."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
-from core import node
+from core.apply import packs
 from core.apply.packs import COMMANDS_MIN
 from core.cluster.incarnations import LIVES_MAX, kept_lives
 from core.mvcc import superseded, writes
@@ -61,7 +61,18 @@ def few_lives(count: int) -> Generator[None]:
 
 @contextmanager
 def as_long_packs(is_so: bool) -> Generator[None]:
-    """Admit and apply even one command in the way of many: most simulated packs are short."""
+    """Admit even one command in the way of many: most simulated packs are short."""
     least = 1 if is_so else COMMANDS_MIN
-    with swapped(node, "COMMANDS_MIN", least), swapped(driver, "COMMANDS_MIN", least):
+    with swapped(packs, "COMMANDS_MIN", least), swapped(driver, "COMMANDS_MIN", least):
+        yield
+
+
+@contextmanager
+def without_usual_puts() -> Generator[None]:
+    """Let every put take the general way, through `core.apply.machine.apply` and a `Writer`."""
+
+    def none(commands: Sequence[object]) -> list[None]:
+        return [None] * len(commands)
+
+    with swapped(packs, "usual_puts", none):
         yield

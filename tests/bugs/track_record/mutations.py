@@ -9,8 +9,7 @@ bug it resembles.
 from collections.abc import Callable, Generator, Iterable, Mapping
 from contextlib import AbstractContextManager, contextmanager
 
-from core import node
-from core.apply import machine, txn
+from core.apply import machine, packs, txn
 from core.events.watch_types import Progress, Watcher, WatchStream
 from core.model.errors import Failure
 from core.model.ids import LeaseId
@@ -28,8 +27,10 @@ from core.mvcc.compaction import scrub_step as shipped_scrub
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
 from core.mvcc.writes import Writer
+from core.requests import queries
 from core.watch.hub import WatchHub
 from sim.environment.swapping import swapped
+from sim.runs.small_limits import without_usual_puts
 
 Mutation = Callable[[], AbstractContextManager[None]]
 
@@ -155,7 +156,7 @@ def revision_falls_to_what_is_left() -> Generator[None]:
         state.revision = max(left, default=1)
         return dead
 
-    with swapped(node, "scrub_step", forgetful):
+    with swapped(packs, "scrub_step", forgetful):
         yield
 
 
@@ -171,7 +172,7 @@ def leases_are_known_by_their_length() -> Generator[None]:
             command = command._replace(lease=alike)
         return shipped(state, command)
 
-    with swapped(machine, "apply_put", confused):
+    with without_usual_puts(), swapped(machine, "apply_put", confused):
         yield
 
 
@@ -196,7 +197,7 @@ def keys_only_sends_values() -> Generator[None]:
     ) -> object:
         return read(state, query._replace(keys_only=False), counts, header_revision)
 
-    with swapped(node, "read", generous):
+    with swapped(queries, "read", generous):
         yield
 
 

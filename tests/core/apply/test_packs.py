@@ -4,15 +4,14 @@ from random import Random
 
 import pytest
 
-from core import node as node_module
 from core.auth.commands import AuthEnable, UserAdd, UserGrantRole
 from core.events.inputs import CommandReceived, CommandsReceived
 from core.model.errors import Failure
 from core.model.limits import GROWTH_PER_BYTE_MAX, PROPOSALS_WAITING_MAX
-from core.model.operations import Put
+from core.model.operations import AuthenticatedCommand, Put
 from core.mvcc.invariants import check
 from net.native import twins
-from sim.environment.swapping import swapped
+from sim.runs.small_limits import without_usual_puts
 from tests.support.long_packs import ORIGIN, REQUEST_BYTES_MAX, commit, new_node, random_pack
 
 
@@ -40,7 +39,7 @@ def test_effects_and_state_are_those_of_single_commands(seed, native) -> None:
                 proposed = single.step(CommandsReceived(given))
             assert together.step(CommandsReceived(given)) == proposed
             pack = (commands, proposed[0].sequence, chance.choice((ORIGIN, ORIGIN, ORIGIN + 1)))
-            with swapped(node_module, "COMMANDS_MIN", 1000):
+            with without_usual_puts():
                 due = commit(single, *pack)
             assert repr(commit(together, *pack)) == repr(due)
             assert together.work() == single.work()
@@ -69,3 +68,15 @@ def test_commands_near_a_limit_are_not_admitted_together(count, size, quota_byte
     node, small = new_node(quota_bytes), CommandReceived(0, Put(b"k"), 1)
     node.step(small)
     assert node.admits_all([small] * (count - 1) + [small._replace(size_bytes=size)]) is admitted
+
+
+def test_each_usual_put_of_a_pack_is_checked_with_the_rights_of_its_own_user() -> None:
+    users = [UserAdd("root", b""), UserGrantRole("root", "root"), UserAdd("guest", b"")]
+    node = new_node()
+    commit(node, [*users, AuthEnable()])
+    revision = node.state.auth.revision
+    names = ["root", "guest", "root", "root", "guest"]
+    puts = [AuthenticatedCommand(name, revision, Put(b"%d" % at)) for at, name in enumerate(names)]
+    refused = [type(each.answer) is Failure for each in commit(node, puts)]
+    assert refused == [name == "guest" for name in names]
+    assert list(node.state.index.live) == [b"0", b"2", b"3"]

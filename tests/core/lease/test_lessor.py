@@ -16,6 +16,7 @@ from core.model.limits import LEASE_EXPIRIES_PER_TICK_MAX
 from core.model.operations import LeaseExpire, LeaseKeepAlive
 from core.mvcc.state import Lease, State, add_lease
 from core.node import Node
+from core.requests.queries import Queries
 from tests.support.driver_world import CONFIG
 from tests.support.lease_world import LeaseLife
 
@@ -75,14 +76,15 @@ def a_lost_expiry_is_not_tried_again(monkeypatch: Patch) -> None:
 
 
 def a_keepalive_does_not_wait_for_the_expiry_in_flight(monkeypatch: Patch) -> None:
-    keep_alive = Node._keep_alive
+    keep_alive = Queries._keep_alive
 
-    def hasty(node: Node, asked: QueryReceived, lease_id: int) -> None:
-        expiring, node.lessor.expiring = node.lessor.expiring, {}
-        keep_alive(node, asked, lease_id)
-        node.lessor.expiring = expiring
+    def hasty(queries: Queries, asked: QueryReceived, lease_id: int) -> object:
+        expiring, queries._lessor.expiring = queries._lessor.expiring, {}
+        answer = keep_alive(queries, asked, lease_id)
+        queries._lessor.expiring = expiring
+        return answer
 
-    monkeypatch.setattr(Node, "_keep_alive", hasty)
+    monkeypatch.setattr(Queries, "_keep_alive", hasty)
 
 
 def an_expiry_ends_whatever_lease_has_its_id(monkeypatch: Patch) -> None:
@@ -96,7 +98,7 @@ def an_expiry_ends_whatever_lease_has_its_id(monkeypatch: Patch) -> None:
 
 
 def a_parked_keepalive_is_forgotten(monkeypatch: Patch) -> None:
-    monkeypatch.setattr(Node, "_wake_parked", lambda node, lease_id: None)
+    monkeypatch.setattr(Queries, "wake_keepalives", lambda queries, lease_id: None)
 
 
 MUTANTS: tuple[Callable[[Patch], None], ...] = (

@@ -15,7 +15,8 @@ from core.mvcc.compaction import compact, is_scrubbed, scrub_step
 from core.mvcc.listing import is_long, next_slice, open_listing
 from core.mvcc.ranges import PageCounts, count_at, read
 from core.mvcc.state import State
-from core.mvcc.writes import Writer, put_one
+from core.mvcc.writes import Writer
+from core.retired import put_one
 
 KEYS = LISTING_SLICE_KEYS * 5 // 2
 ALL = (b"/", b"0")

@@ -145,7 +145,7 @@ def test_a_long_entry_waits_until_every_member_accepts_it(command: Command) -> N
 
 def test_no_member_proposes_more_than_a_follower_takes(monkeypatch: pytest.MonkeyPatch) -> None:
     command = Put(b"k", bytes(limits.PACK_BYTES_MAX))
-    monkeypatch.setattr("core.node.COMMAND_BYTES_MAX", len(encode((0, 0), command)))
+    monkeypatch.setattr("core.requests.commands.COMMAND_BYTES_MAX", len(encode((0, 0), command)))
     longer = command._replace(key=b"kk")
     assert [World().offer(each) for each in (command, longer)] == [
         PROPOSED,

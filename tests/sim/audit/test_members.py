@@ -3,7 +3,7 @@
 import pytest
 from attrs import evolve
 
-from core.node import Node
+from core.requests.commands import Commands
 from sim.batches.trial import attempt, directed_plan
 from sim.planted.unseen import UNSEEN
 
@@ -27,7 +27,7 @@ def test_the_command_that_left_the_model_comes_before_the_read_that_shows_it() -
 
 def test_a_refusal_for_space_without_an_alarm_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     plan = directed_plan("nospace_refuses_deletions")
-    monkeypatch.setattr(Node, "_raise_nospace", lambda _node: None)
+    monkeypatch.setattr(Commands, "raise_nospace", lambda _commands: None)
     first, *_ = attempt(evolve(plan, options=evolve(plan.options, bug=""))).found
     assert first.klass == "liveness/INV-QUOTA"
     assert "raises no alarm" in first.why

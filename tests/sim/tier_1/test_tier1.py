@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from core.node import Node
+from core.requests.queries import Queries
 from sim.check import check
 from sim.environment.platter import Survival
 from sim.generation.generate import make_plan
@@ -112,10 +113,10 @@ def test_messages_sent_before_the_sync_are_found(monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_read_without_a_quorum_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
-    def local(node: Node, given: object) -> None:
-        node._answer(given)  # type: ignore[arg-type]  # the bug
+    def local(node: Queries, given: object) -> None:
+        node.answer(given)  # type: ignore[arg-type]  # the bug
 
-    monkeypatch.setattr(Node, "on_query", local)
+    monkeypatch.setattr(Queries, "on_query", local)
     given = {"members": 3, "workload": "register", "mix": (), "operations": 200, "think_ms": 10}
     found = {klass for seed in range(3) for klass in classes(run(swarm(seed, **given)))}
     assert "linear/stale-read" in found

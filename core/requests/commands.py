@@ -1,0 +1,138 @@
+"""Takes the commands of clients: refuses each, postpones it, or proposes it.
+
+Commands far from every limit need no check of their own, and may come together.
+"""
+
+from collections.abc import Callable, Sequence
+from operator import itemgetter
+
+from core.apply.machine import grows
+from core.auth.permissions import refusal
+from core.cluster.pending_change import MembershipQueue
+from core.events.effects import Effect, Reply
+from core.events.inputs import CommandReceived, CommandsReceived, QueryReceived
+from core.model import errors
+from core.model.codec import LONG_ENTRY_KIND
+from core.model.errors import Failure
+from core.model.limits import (
+    COMMAND_BYTES_MAX,
+    ENCODED_PER_BYTE_MAX,
+    GROWTH_PER_BYTE_MAX,
+    PACK_BYTES_MAX,
+    PROPOSALS_WAITING_MAX,
+)
+from core.model.operations import AlarmKind, AlarmSet, AuthenticatedCommand, Command, Recheck
+from core.mvcc.quota import cost_of
+from core.requests.admission import Admission, are_harmless, is_harmless
+from core.requests.early_refusals import early_refusal, lacks_space
+from core.requests.node_view import NodeView
+from core.requests.pending_proposals import PendingProposals
+from core.requests.read_index import PendingReads
+
+_size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
+
+
+class Commands:
+    """The way of a command from its arrival to its proposal."""
+
+    def __init__(
+        self,
+        node: NodeView,
+        effects: list[Effect],
+        proposals: PendingProposals,
+        reads: PendingReads,
+        membership: MembershipQueue,
+    ) -> None:
+        self.admission = Admission(node.config.request_bytes_max, proposals.waiters)
+        self._node = node
+        self._effects = effects
+        self._proposals = proposals
+        self._reads = reads
+        self._membership = membership
+
+    def on_command(self, given: CommandReceived) -> None:
+        """Take one command."""
+        token, command, size_bytes = given
+        state = self._node.state
+        if self._may_reach_a_limit(1, size_bytes) and (
+            failure := self._limit_refusal(command, size_bytes)
+        ):
+            self._effects.append(Reply(token, failure))
+        elif (state.alarms and lacks_space(state, command)) or (
+            state.auth.enabled and refusal(state, command)
+        ):
+            # This member may lag behind a grant or a disarm: check again after a linearizable read.
+            self._reads.gather(QueryReceived(token, Recheck(command)))
+        else:
+            self._offer(token, command)
+
+    def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
+        """Whether `on_command` would propose each of these at once: they may come together."""
+        state, largest = self._node.state, max(map(_size_bytes, commands))
+        return not (
+            state.alarms
+            or self._may_reach_a_limit(len(commands), largest)
+            or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX
+            or (state.auth.enabled and any(refusal(state, each.command) for each in commands))
+        ) and are_harmless(commands)
+
+    def on_commands(self, given: CommandsReceived) -> None:
+        """Propose commands for which `admits_all` holds."""
+        tokens, commands, _ = zip(*given.commands, strict=True)
+        self._proposals.add_all(tokens, commands)
+
+    def recheck(self, token: object, command: Command) -> None:
+        """Refuse a command that lacked a right or space, or propose it if it has them now."""
+        if refused := early_refusal(self._node.state, command):
+            self._effects.append(Reply(token, refused))
+        else:
+            self._offer(token, command)
+
+    def raise_nospace(self) -> None:
+        """Propose the alarm NOSPACE for this member."""
+        node = self._node
+        self._proposals.raise_alarm(node.state, node.config.member_id, AlarmKind.NOSPACE)
+
+    @property
+    def may_propose_long(self) -> bool:
+        """Whether a command above `PACK_BYTES_MAX` may enter the log: all members accept it."""
+        state = self._node.state
+        is_known = bool(state.members) or self._node.config.are_members_fixed
+        return is_known and self._membership.all_read(state, LONG_ENTRY_KIND)
+
+    def _may_reach_a_limit(self, count: int, size_bytes: int) -> bool:
+        """Whether `_limit_refusal` may refuse one of `count` commands of at most this size."""
+        config = self._node.config
+        room_bytes = config.quota_bytes - self._node.state.resident_bytes
+        return (
+            len(self._proposals.waiters) + count > PROPOSALS_WAITING_MAX
+            or room_bytes <= GROWTH_PER_BYTE_MAX * (size_bytes + 1)
+            or size_bytes > config.request_bytes_max
+        )
+
+    def _limit_refusal(self, command: Command, size_bytes: int) -> Failure | None:
+        state, config, proposals = self._node.state, self._node.config, self._proposals
+        clients = len(proposals.waiters) - proposals.own_count
+        if clients >= PROPOSALS_WAITING_MAX and type(command) is not AlarmSet:
+            return errors.TOO_MANY_REQUESTS
+        if grows(command) and state.resident_bytes + cost_of(command) >= config.quota_bytes:
+            self.raise_nospace()
+            return errors.NO_SPACE
+        return errors.REQUEST_TOO_LARGE if size_bytes > config.request_bytes_max else None
+
+    def _offer(self, token: object, command: Command) -> None:
+        """Propose a command, unless `Admission` postpones or refuses it, or it is too long."""
+        proposals, failure = self._proposals, None
+        if not is_harmless(command.command if type(command) is AuthenticatedCommand else command):
+            node = self._node
+            if self.admission.postpones_write(token, command, node.now_ms):
+                return
+            failure = self.admission.admit(node.state, command, node.counts, proposals.sequence + 1)
+        if failure is None:
+            payload = proposals.encoded(command)
+            if len(payload) <= PACK_BYTES_MAX or (
+                len(payload) <= COMMAND_BYTES_MAX and self.may_propose_long
+            ):
+                proposals.add(token, command, payload)
+                return
+        self._effects.append(Reply(token, failure or errors.REQUEST_TOO_LARGE))
