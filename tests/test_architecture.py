@@ -44,7 +44,15 @@ CORE_CALLS_NEVER = {"open", "print", "input", "hash", "id", "eval", "exec", "flo
 OWNERS = {
     "apsw": {"net/store", "sim/environment", "sim/fuzzers", "sim/tier_2"},
     "bcrypt": {"net"},
-    "click": {"jepsen", "server", "server/cli", "server/cli/kv", "sim", "sim/batches"},
+    "click": {
+        "jepsen",
+        "server",
+        "server/cli",
+        "server/cli/kv",
+        "server/move",
+        "sim",
+        "sim/batches",
+    },
     "coverage": {"sim/batches"},
     "cronsim": {"server/backups"},
     "cryptography": {"net/encryption", "net/etcd", "server/trust"},

@@ -1,1 +1,1 @@
-"""The commands: serve, status, member, snapshot, move, check, recover, sql, shell."""
+"""The commands: serve, status, member, snapshot, check, recover, sql, shell."""

@@ -20,6 +20,7 @@ from net.disk import DiskLocked, RealDisk
 from net.encryption.keys import KeyMissing
 from net.journal import JournalDamaged, JournalUnreadable
 from net.store.errors import StoreError
+from server.cli.directory_options import chosen_directory, directory_options
 from server.cli.keys import given_disk, key_options
 from server.cli.output import say, tell
 from server.cli.snapshots import anew_options
@@ -41,14 +42,7 @@ from server.process.recover import RefusedToStartError
 
 
 @click.command()
-@click.argument("data_dir", type=click.Path(exists=True, file_okay=False), required=False)
-@click.option(
-    "--data-dir",
-    "--storage-dir",
-    "named",
-    type=click.Path(exists=True, file_okay=False),
-    help="The same as the argument DATA_DIR.",
-)
+@directory_options
 @click.option(
     "--wal-dir",
     type=click.Path(exists=True, file_okay=False),
@@ -82,9 +76,7 @@ def recover(
     Afterwards add the other members as new ones, with empty data directories. If their flags still
     say --initial-cluster-state=new, they form a second cluster, without data.
     """
-    directory = data_dir or named
-    if directory is None:
-        raise click.UsageError("name the data directory.")
+    directory = chosen_directory(data_dir, named)
     places = Places(directory, wal_dir or os.path.join(directory, "journal"), given_disk())
     if not is_interrupted(directory):
         _require_own(directory)

@@ -9,19 +9,13 @@ import click
 
 from net.disk import RealDisk
 from net.peers.consent import Consent
+from server.cli.directory_options import chosen_directory, directory_options
 from server.cli.output import say, tell
 from server.configuration.data_directories import TRINE, around, owner_of
 
 
 @click.command()
-@click.argument("data_dir", type=click.Path(exists=True, file_okay=False), required=False)
-@click.option(
-    "--data-dir",
-    "--storage-dir",
-    "named",
-    type=click.Path(exists=True, file_okay=False),
-    help="The same as the argument DATA_DIR.",
-)
+@directory_options
 @click.option("--cancel", is_flag=True, help="Take the consent back, if it was not yet used.")
 def rejoin(data_dir: str | None, named: str | None, *, cancel: bool) -> None:
     """Give up the data in DATA_DIR, so that its member gets the data of the cluster's leader.
@@ -31,9 +25,7 @@ def rejoin(data_dir: str | None, named: str | None, *, cancel: bool) -> None:
     it has the leader's data, and then moves them to DATA_DIR/before-join-TIME. Nothing happens to
     a directory that the leader accepts.
     """
-    directory = data_dir or named
-    if directory is None:
-        raise click.UsageError("name the data directory.")
+    directory = chosen_directory(data_dir, named)
     if owner_of(directory) != TRINE:
         found = around(directory)
         hint = "" if found is None else f"; that of {found.owner} is {found.path}"

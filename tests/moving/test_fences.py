@@ -13,11 +13,11 @@ from jepsen.nemesis.admin_requests import wait_until
 from net import faultpoint
 from net.pb import rpc_pb2 as pb
 from net.store.batch import Identity
-from server.cli.live_move import LiveMove
-from server.cli.move_sources.etcd import RunningEtcd
-from server.cli.running_etcd import MoveError
-from server.process.moving_in import Target
-from server.process.source_service import Manifest
+from server.move.live_move import LiveMove
+from server.move.moving_in import Target
+from server.move.running_etcd import MoveError
+from server.move.source_service import Manifest
+from server.move.sources.etcd import RunningEtcd
 from tests.differential.endpoint import Endpoint
 from tests.moving.etcds import etcd
 from tests.moving.kines import access_to, answers, creating, flows, listed

@@ -256,7 +256,7 @@ def test_enter_switches_and_the_end_of_input_does_not(source: Member, tmp_path: 
     with moving(source, data, "--no-serve") as process:
         _, told = process.communicate("", timeout=PATIENCE_S)
     assert process.returncode == 1
-    assert "standard input ended without a word" in told
+    assert "standard input closed before you pressed Enter" in told
     assert takes_writes(source)
     with moving(source, data, "--no-serve") as process:
         assert process.stderr is not None

@@ -9,7 +9,7 @@ import pytest
 from server.configuration.config import QUOTA_DEFAULT_BYTES, Config, ConfigError
 from server.configuration.memory import MemoryLimit, quota_most_bytes
 from server.configuration.preflight import preflight, settle_quota
-from server.process.moving_in import Target
+from server.move.moving_in import Target
 from tests.support.configured import configured
 
 GIB = 1 << 30

@@ -26,7 +26,7 @@ from net.store.files import state_path, sweep
 from server.configuration.atomic_files import remove_file, replace_file, sync_directory
 from server.configuration.data_directories import MOVING
 from server.encryption.directory import format_text
-from server.process.source_service import Manifest, Service, Unit
+from server.move.source_service import Manifest, Service, Unit
 
 _COPY: Final = "snapshot-moved.tmp"
 """Deleted by a member's start too, as any unfinished snapshot."""

@@ -22,19 +22,19 @@ from net.store.batch import Identity
 from net.store.errors import StoreError
 from server.cli.client import Access, CallError, access_of, connection_options
 from server.cli.keys import disk_of
-from server.cli.live_move import LiveMove, lift
-from server.cli.move_sources.choice import source_of
 from server.cli.output import say, tell
-from server.cli.running_etcd import MoveError
 from server.cli.snapshots import SnapshotBroken
 from server.configuration.arguments import ArgumentError, ConfigFileError, read_arguments
 from server.configuration.config import Config, ConfigError, configure
 from server.configuration.preflight import preflight
 from server.configuration.settings import ALL_FLAGS, gather
 from server.configuration.text_file import read_text
-from server.process.moving_in import MovingInError, Target
+from server.move.live_move import LiveMove, lift
+from server.move.moving_in import MovingInError, Target
+from server.move.running_etcd import MoveError
+from server.move.source_service import Service, ServiceError, service_of
+from server.move.sources.choice import source_of
 from server.process.peering import founding, identity_of
-from server.process.source_service import Service, ServiceError, service_of
 
 _ALARM: Final = "corrupt-alarm"
 _FENCES: Final = "--fence=corrupt-alarm, --fence=unit:NAME or --fence=manifest:PATH"
@@ -279,7 +279,7 @@ def _serve(config: Config, flags: tuple[str, ...]) -> NoReturn:
         sys.executable,
         "-I" if sys.flags.isolated else "-P",
         "-m",
-        "server.cli.successor",
+        "server.move.successor",
         *addresses,
     ]
     os.execv(sys.executable, [*command, "serve", f"--data-dir={config.data_dir}", *flags])

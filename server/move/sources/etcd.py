@@ -13,7 +13,9 @@ from net.backup.source import OvertakenError, Source
 from net.disk import Disk, RealDisk, lock_owner
 from server.cli.client import Access, CallError, reachable, snapshot
 from server.cli.output import progress
-from server.cli.running_etcd import (
+from server.cli.snapshots import write_snapshot
+from server.configuration.memory import size_text
+from server.move.running_etcd import (
     Changes,
     MoveError,
     auth_revision_of,
@@ -21,8 +23,6 @@ from server.cli.running_etcd import (
     look,
     revision_of,
 )
-from server.cli.snapshots import write_snapshot
-from server.configuration.memory import size_text
 
 _USERS_CHANGED = "users or roles were changed since the copy was made"
 

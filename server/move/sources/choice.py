@@ -6,12 +6,12 @@ from typing import Any
 from net.backup.opening import Kind, kind_of
 from net.disk import RealDisk
 from server.cli.client import Access
-from server.cli.move_sources.etcd import RunningEtcd
-from server.cli.move_sources.k8s_dqlite import RunningK8sDqlite
-from server.cli.move_sources.kine import RunningKine
-from server.cli.move_sources.running import Running
-from server.cli.running_etcd import MoveError
 from server.configuration.data_directories import K8S_DQLITE, TRINE, owner_of
+from server.move.running_etcd import MoveError
+from server.move.sources.etcd import RunningEtcd
+from server.move.sources.k8s_dqlite import RunningK8sDqlite
+from server.move.sources.kine import RunningKine
+from server.move.sources.running import Running
 
 
 def source_of(access: Access, files: str | None) -> Running[Any]:

@@ -17,8 +17,8 @@ from net.pb import rpc_pb2 as pb
 from net.store.batch import ChangeRow
 from net.store.foreign import foreign_errors
 from server.cli.client import Access, CallError, call
-from server.cli.running_etcd import MoveError
 from server.configuration.memory import size_text
+from server.move.running_etcd import MoveError
 
 Rows: TypeAlias = Iterator[Sequence[ChangeRow]]
 

@@ -24,11 +24,11 @@ from net.store import connection
 from net.store.batch import Identity, Meta
 from net.store.files import state_path
 from server.cli.client import Access, CallError, reachable
-from server.cli.move_sources.running import Change, Running
 from server.cli.output import tell
-from server.cli.running_etcd import MoveError, fence, unfence
-from server.process.moving_in import Move, Target
-from server.process.source_service import Service, ServiceError, Unit
+from server.move.moving_in import Move, Target
+from server.move.running_etcd import MoveError, fence, unfence
+from server.move.source_service import Service, ServiceError, Unit
+from server.move.sources.running import Change, Running
 
 LEVEL_S: Final = 1.0
 """The move is level when it needs less time than this for all that the source had before."""
@@ -54,7 +54,7 @@ class LiveMove(Generic[Change]):
         self._access = access
         self._source = source
         self._target = target
-        self._has_word = is_at_once
+        self._is_confirmed = is_at_once
         self._told_at = time.monotonic()
         self._count = 0
         self._copied = 0
@@ -148,14 +148,17 @@ class LiveMove(Generic[Change]):
 
     def _until_the_word(self) -> Iterator[Sequence[Change]]:
         """Go on following until a line is read from standard input. Raises MoveError at its end."""
-        if self._has_word:
+        if self._is_confirmed:
             return
         _say("press Enter to stop all writes there and switch, or Ctrl+C to leave it as it is")
         while not select.select([sys.stdin], [], [], 0)[0]:
             yield from self._told(self._source.waiting(_LOOK_S))
         if not sys.stdin.readline():
-            raise MoveError("standard input ended without a word; --at-once needs none")
-        self._has_word = True
+            raise MoveError(
+                "standard input closed before you pressed Enter; use --at-once to switch without "
+                "a prompt"
+            )
+        self._is_confirmed = True
 
     def _until_no_obstacle(self) -> Iterator[Sequence[Change]]:
         told = ""
