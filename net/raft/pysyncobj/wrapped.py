@@ -56,9 +56,16 @@ class PysyncobjDecisions:
 
     @property
     def commit(self) -> int:
-        """The commit index, no further than a leader may count (G6)."""
-        commit = self._life.commit
-        return min(commit, max(self._limit, self._replica.commit)) if self.is_leader else commit
+        """The commit index, no further than a leader may count (G6).
+
+        As the only voter the library commits before the disk has the entry. What the disk has then
+        counts only if it is of this term (INV-COMMIT-OWN-TERM).
+        """
+        replica, commit = self._replica, self._life.commit
+        limit = max(self._limit, replica.commit)
+        if commit <= limit or not self.is_leader:
+            return commit
+        return limit if replica.log.term_at(limit) == replica.term else replica.commit
 
     @property
     def is_leader(self) -> bool:
