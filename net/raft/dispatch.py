@@ -17,13 +17,13 @@ from net.raft.messages import (
     AppendEntriesResponse,
     ForwardedProposal,
     ForwardedProposalResponse,
-    Heartbeat,
-    HeartbeatResponse,
     HigherTerm,
     Message,
     NeedSnapshot,
     PreVote,
     PreVoteResponse,
+    ReadIndexProbe,
+    ReadIndexProbeResponse,
     ReadIndexRequest,
     ReadIndexResponse,
     RequestVote,
@@ -39,7 +39,7 @@ from net.raft.votes import Votes
 
 TERMS_AHEAD_MAX = 1 << 32
 """A message with a term further ahead is rejected: one flipped bit must not use up all terms."""
-_RAISING_TERM = (HigherTerm, AppendEntriesResponse, Heartbeat, HeartbeatResponse)
+_RAISING_TERM = (HigherTerm, AppendEntriesResponse, ReadIndexProbe, ReadIndexProbeResponse)
 _OF_ELECTIONS = (PreVote, RequestVote, PreVoteResponse, RequestVoteResponse, TimeoutNow)
 
 
@@ -92,7 +92,7 @@ class Dispatcher:
                 self.take_as_leader(peer, message)
         elif isinstance(message, _OF_ELECTIONS):
             self.votes.take(peer, message)
-        elif isinstance(message, Heartbeat):
+        elif isinstance(message, ReadIndexProbe):
             self.follower.confirm_leader(peer, message)
         elif isinstance(message, ForwardedProposalResponse):
             self.follower.proposal_answered(message)
@@ -112,8 +112,8 @@ class Dispatcher:
             leader.acknowledged(peer, message)
         elif isinstance(message, NeedSnapshot) and message.term == term:
             leader.snapshot_needed(peer, message)
-        elif isinstance(message, HeartbeatResponse) and message.term == term:
-            leader.heartbeat_answered(peer, message)
+        elif isinstance(message, ReadIndexProbeResponse) and message.term == term:
+            leader.probe_answered(peer, message)
         elif isinstance(message, ForwardedProposal):
             leader.forwarded(peer, message)
         elif isinstance(message, ReadIndexRequest):

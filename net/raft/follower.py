@@ -19,10 +19,10 @@ from net.raft.messages import (
     AppendEntriesResponse,
     ForwardedProposal,
     ForwardedProposalResponse,
-    Heartbeat,
-    HeartbeatResponse,
     HigherTerm,
     NeedSnapshot,
+    ReadIndexProbe,
+    ReadIndexProbeResponse,
     ReadIndexRequest,
     ReadIndexResponse,
 )
@@ -168,10 +168,10 @@ class Follower:
         if replica.leader:
             replica.send(replica.leader, AppendEntriesResponse(replica.term, index, False, 0))
 
-    def confirm_leader(self, peer: int, message: Heartbeat) -> None:
+    def confirm_leader(self, peer: int, message: ReadIndexProbe) -> None:
         """Confirm a leader's ReadIndex round, if it is of this member's term."""
         if message.term == self.replica.term:
-            self.replica.send(peer, HeartbeatResponse(message.term, message.round))
+            self.replica.send(peer, ReadIndexProbeResponse(message.term, message.round))
         else:
             self.reject_older_term(peer)
 
@@ -219,8 +219,8 @@ class Follower:
         elif not is_known and not message.previous:
             replica.send(peer, NeedSnapshot(message.term, message.stamp))
         else:
-            hint = log.retreat(message.previous - 1, message.previous_term)
-            hint = max(hint, min(replica.commit, message.previous - 1))
+            before = message.previous - 1
+            hint = max(log.retreat(before, message.previous_term), min(replica.commit, before))
             its_term = log.term_at(hint)
             replica.send(
                 peer, AppendEntriesResponse(message.term, hint, True, message.stamp, its_term)

@@ -10,13 +10,12 @@ from net.raft.backlog import Backlog
 from net.raft.changes import MARK, change_of, framed
 from net.raft.membership import fits
 from net.raft.messages import (
-    NO_ROOM,
     AppendEntriesResponse,
     ForwardedProposal,
     ForwardedProposalResponse,
-    Heartbeat,
-    HeartbeatResponse,
     NeedSnapshot,
+    ReadIndexProbe,
+    ReadIndexProbeResponse,
     ReadIndexRequest,
     ReadIndexResponse,
     TimeoutNow,
@@ -270,19 +269,23 @@ class Leader:
     def acknowledged(self, peer: int, ack: AppendEntriesResponse) -> None:
         """Handle an AppendEntries response of this term."""
         log, follower = self.replica.log, self.follower(peer)
-        if not self._replicates_to(peer) or ack.upto > log.last_index or ack.stamp > follower.stamp:
+        if (
+            not self._replicates_to(peer)
+            or ack.match_index > log.last_index
+            or ack.stamp > follower.stamp
+        ):
             return
         follower.heard_ms = self.replica.now_ms
         follower.record_response(ack.stamp)
         if follower.snapshot_index:
-            follower.record_log_end(ack.upto)
-        if ack.differs:
+            follower.record_log_end(ack.match_index)
+        if ack.rejected:
             # Both sides skip what cannot match: one round trip for each term, not for each entry.
-            upto = log.retreat(ack.upto, ack.upto_term) if ack.upto_term else ack.upto
-            follower.rewinds(upto, ack.stamp)
+            index, term = ack.match_index, ack.conflict_term
+            follower.rewinds(log.retreat(index, term) if term else index, ack.stamp)
         else:
-            follower.reaches(ack.upto)
-            follower.lacks_room = ack.upto_term == NO_ROOM
+            follower.reaches(ack.match_index)
+            follower.lacks_room = ack.is_disk_full
             if peer in self._leaving and follower.commit_sent >= self._leaving[peer]:
                 self.leaves(peer)
         follower.compare_with_log(log.base_index)
@@ -410,7 +413,7 @@ class Leader:
 
     @property
     def may_reuse_indexes(self) -> bool:
-        """Whether it may lead on after `withdraw`: its term has begun, and it never sent its log."""
+        """Whether it may lead on after `withdraw`: its term has begun, and it sent no entries."""
         replica = self.replica
         has_begun = replica.role is LEADER and replica.log.last_term == replica.term
         has_sent = any(follower.stamp for follower in self.progress.values())
@@ -438,7 +441,7 @@ class Leader:
         else:
             self._answer_read(ReadIndexClient(peer, message.token), 0)
 
-    def heartbeat_answered(self, peer: int, message: HeartbeatResponse) -> None:
+    def probe_answered(self, peer: int, message: ReadIndexProbeResponse) -> None:
         """Record that a voter confirmed a ReadIndex round."""
         self.rounds.confirm(peer, message.round)
         self.follower(peer).confirmed = message.round
@@ -456,11 +459,11 @@ class Leader:
             rounds.begin_each(commit, replica.me)
             self._answer_confirmed()
             if rounds.under_way > before:
-                self._send_heartbeats(few=not before)
+                self._send_probes(few=not before)
         elif rounds.under_way:
             self._answer_confirmed()
             if rounds.under_way and replica.now_ms >= self._round_due_ms():
-                self._send_heartbeats(few=False)
+                self._send_probes(few=False)
         if self._asked_few and rounds.under_way:
             self._expect(self._round_due_ms())
 
@@ -468,8 +471,8 @@ class Leader:
         timing = self.replica.config.timing
         return self._asked_ms + (ROUND_MS if self._asked_few else timing.heartbeat_ms)
 
-    def _send_heartbeats(self, *, few: bool) -> None:
-        """Send a ReadIndex heartbeat to all voters; `few`: only to as many as a majority needs."""
+    def _send_probes(self, *, few: bool) -> None:
+        """Send a ReadIndexProbe to all voters; `few`: only to as many as a majority needs."""
         replica, membership = self.replica, self.replica.membership
         asked = [
             follower
@@ -482,7 +485,7 @@ class Leader:
             asked = sorted(asked, key=lambda each: -each.confirmed)[:needed]
         self._asked_ms = replica.now_ms
         for follower in asked:
-            replica.send(follower.number, Heartbeat(replica.term, self.rounds.under_way))
+            replica.send(follower.number, ReadIndexProbe(replica.term, self.rounds.under_way))
 
     def _answer_confirmed(self) -> None:
         membership = self.replica.membership

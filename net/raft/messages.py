@@ -11,7 +11,7 @@ messages are equal bytes.
     RequestVote                 candidate -> voter       and its response, if granted
     TimeoutNow                  leader -> member         leadership transfer
     HigherTerm                  member -> member         rejects a message of an older term
-    Heartbeat                   leader -> voter          confirms a read round; and response
+    ReadIndexProbe              leader -> voter          confirms a read round; and response
     ReadIndexRequest            member -> leader         and its response
     ForwardedProposal           member -> leader         and its response
 """
@@ -27,12 +27,12 @@ from net.raft.replicator import Entry
 
 NUMBER_MAX = 1 << 62
 _FRAMING_BYTES = 1 << 16
-"""More than a pack adds to its commands."""
+"""An upper bound of what a pack adds to its commands."""
 ENTRY_BYTES_MAX = COMMAND_BYTES_MAX + _FRAMING_BYTES
 SHORT_ENTRY_BYTES_MAX = PACK_BYTES_MAX + _FRAMING_BYTES
 """Members that do not read `core.model.codec.LONG_ENTRY_KIND` drop a message with a longer one."""
 NO_ROOM = 1
-"""`upto_term` of an AppendEntriesResponse whose logs match: the sender's disk has no room."""
+"""`conflict_term` of an AppendEntriesResponse whose logs match: the sender's disk has no room."""
 ENTRIES_MAX = 1 << 16
 """Upper bound of the entries in one message."""
 
@@ -52,23 +52,27 @@ class AppendEntries(NamedTuple):
     previous_term: int
     commit: int
     stamp: int
-    """Ascends with each message from one leader to one member; the Ack repeats it."""
+    """Ascends with each message from one leader to one member; the response repeats it."""
     entries: Sequence[Entry]
 
 
 class AppendEntriesResponse(NamedTuple):
-    """AppendEntries response: the logs match up to `upto`, or (`differs`) up to there at most."""
+    """The logs match up to `match_index`; if the entries are `rejected`, that far at most."""
 
     term: int
-    upto: int
-    differs: bool
+    match_index: int
+    rejected: bool
     stamp: int
-    upto_term: int = 0
-    """With `differs`: the term of the sender's entry at `upto`; the leader skips whole terms by it.
+    conflict_term: int = 0
+    """If `rejected`: the term of the sender's entry at `match_index`; the leader skips terms by it.
 
-    Without: `NO_ROOM`, or 0. Members of releases without `NO_ROOM` read this field only with
-    `differs`, and what they send means that their disk has room.
+    Else `NO_ROOM`, or 0. Release 0.1.0 reads this field only in a rejection, and sends 0.
     """
+
+    @property
+    def is_disk_full(self) -> bool:
+        """Whether the sender reports that its disk has no room."""
+        return not self.rejected and self.conflict_term == NO_ROOM
 
 
 class NeedSnapshot(NamedTuple):
@@ -119,15 +123,15 @@ class HigherTerm(NamedTuple):
     term: int
 
 
-class Heartbeat(NamedTuple):
-    """ReadIndex heartbeat: the leader of `term` asks a voter to confirm that it still leads."""
+class ReadIndexProbe(NamedTuple):
+    """The leader of `term` asks a voter to confirm that it still leads."""
 
     term: int
     round: int
 
 
-class HeartbeatResponse(NamedTuple):
-    """ReadIndex heartbeat response: the sender knows of no term later than `term`."""
+class ReadIndexProbeResponse(NamedTuple):
+    """The confirmation of a ReadIndex round: the sender knows of no term later than `term`."""
 
     term: int
     round: int
@@ -166,7 +170,7 @@ class ForwardedProposalResponse(NamedTuple):
 
 Message = (
     AppendEntries | AppendEntriesResponse | PreVote | PreVoteResponse | RequestVote
-    | RequestVoteResponse | TimeoutNow | HigherTerm | Heartbeat | HeartbeatResponse
+    | RequestVoteResponse | TimeoutNow | HigherTerm | ReadIndexProbe | ReadIndexProbeResponse
     | ReadIndexRequest | ReadIndexResponse | ForwardedProposal | ForwardedProposalResponse
     | NeedSnapshot
 )  # fmt: skip
@@ -180,8 +184,8 @@ _FIXED: dict[type[Message], tuple[int, Struct]] = {
     RequestVoteResponse: (7, Struct(">BQ")),
     TimeoutNow: (8, Struct(">BQ")),
     HigherTerm: (9, Struct(">BQ")),
-    Heartbeat: (10, Struct(">BQQ")),
-    HeartbeatResponse: (11, Struct(">BQQ")),
+    ReadIndexProbe: (10, Struct(">BQQ")),
+    ReadIndexProbeResponse: (11, Struct(">BQQ")),
     ReadIndexRequest: (12, Struct(">BQQ")),
     ReadIndexResponse: (13, Struct(">BQQQ")),
     ForwardedProposalResponse: (14, Struct(">BQQQ")),

@@ -2,8 +2,7 @@
 
 An engine orders packs, which are batches of commands. It never writes, sends or applies: it
 returns what must be persisted before what may be sent, applied or answered, and the driver does
-that. The local engine (`net.raft.local`) is a quorum of one; the Raft engine (`net.raft.engine`)
-has the same port.
+that. `net.raft.engine` implements it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -134,10 +133,10 @@ class SnapshotTaken:
 
 
 class SnapshotSent(NamedTuple):
-    """The sending of a snapshot to a peer ended. `well`: the peer has it durably."""
+    """The sending of a snapshot to a peer ended. `succeeded`: the peer has it durably."""
 
     peer: int
-    well: bool
+    succeeded: bool
 
 
 @frozen
@@ -269,7 +268,7 @@ class RaftOutput(NamedTuple):
     transferred: Sequence[tuple[int, bool]] = ()
     """(token, whether the target leads): the end of a `Transfer`."""
     soon_ms: int | None = None
-    """When to step again within a few ms; None if `next_deadline_ms` is enough."""
+    """A deadline that cannot wait for the driver's next tick, in ms; None without one."""
 
 
 NOTHING = RaftOutput()

@@ -55,6 +55,11 @@ class Room:
         """Whether new entries stay in memory."""
         return self.space is HELD_IN_MEMORY
 
+    @is_held.setter
+    def is_held(self, value: bool) -> None:  # For programs of release 0.1.1.
+        if value or self.is_held:
+            self.space = HELD_IN_MEMORY if value else ON_RESERVE
+
     @property
     def is_limited(self) -> bool:
         """Whether the disk is full or left behind, so that a follower must ask `takes`."""

@@ -11,14 +11,14 @@ from net.raft.messages import (
     NO_ROOM,
     AppendEntriesResponse,
     ForwardedProposal,
-    HeartbeatResponse,
     NeedSnapshot,
+    ReadIndexProbeResponse,
     ReadIndexRequest,
     decode,
     encode,
 )
 
-_PROMISE_NOTHING = (ForwardedProposal, HeartbeatResponse, NeedSnapshot, ReadIndexRequest)
+_PROMISE_NOTHING = (ForwardedProposal, ReadIndexProbeResponse, NeedSnapshot, ReadIndexRequest)
 
 
 def without_promise(data: bytes, *, settled: int) -> bytes | None:
@@ -28,7 +28,9 @@ def without_promise(data: bytes, *, settled: int) -> bytes | None:
     """
     message = decode(data)
     if isinstance(message, AppendEntriesResponse):
-        if message.differs:
+        if message.rejected:
             return data
-        return encode(message._replace(upto=min(message.upto, settled), upto_term=NO_ROOM))
+        return encode(
+            message._replace(match_index=min(message.match_index, settled), conflict_term=NO_ROOM)
+        )
     return data if isinstance(message, _PROMISE_NOTHING) else None

@@ -82,11 +82,11 @@ class DiskRules:
     def sent(self, peer: int, message: Message) -> None:
         """Check an acknowledgement, a vote or a request for votes as it leaves."""
         if isinstance(message, AppendEntriesResponse):
-            is_committed = message.upto <= self._engine.commit_index
+            is_committed = message.match_index <= self._engine.commit_index
             # These stay true in an older term, so a full disk that refuses the term may send them.
-            if not (message.differs or (message.upto_term == NO_ROOM and is_committed)):
+            if not (message.rejected or (message.conflict_term == NO_ROOM and is_committed)):
                 self._ballot = max(self._ballot, (message.term, 0))
-            entry = None if message.differs else self._entries.get(message.upto)
+            entry = None if message.rejected else self._entries.get(message.match_index)
             # A later leader may have replaced the entry while the message waited.
             is_current = message.term == self._engine.role.term
             if entry is not None and is_current and not self._platter.holds(entry):

@@ -38,7 +38,7 @@ _RARE: Final = frozenset((
 OBSERVED: Final = _RARE | {inputs.Committed, inputs.CommandReceived}
 """The inputs of a core that `Audit.stepped` needs."""
 _SENT: Final = frozenset(
-    ("AppendEntriesResponse", "RequestVote", "RequestVoteResponse", "Heartbeat")
+    ("AppendEntriesResponse", "RequestVote", "RequestVoteResponse", "ReadIndexProbe")
 )
 _USUAL: Final = Options()
 _PROMISE_BYTES: Final = 18
@@ -138,7 +138,7 @@ class Audit:
             return
         life.last_sent = peer, data[:_PROMISE_BYTES]
         (disk, quorums), message = life.rules, messages.decode(data)
-        if isinstance(message, messages.Heartbeat):
+        if isinstance(message, messages.ReadIndexProbe):
             quorums.round_sent = max(quorums.round_sent, message.round)
         else:
             disk.sent(peer, message)

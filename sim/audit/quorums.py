@@ -11,10 +11,10 @@ from collections.abc import Callable, Collection, Sequence, Sized
 from typing import Final
 
 from net.raft import replicator as raft
-from net.raft.messages import HeartbeatResponse, RequestVoteResponse, decode, encode
+from net.raft.messages import ReadIndexProbeResponse, RequestVoteResponse, decode, encode
 from net.raft.replicator import RaftInput, RaftOutput, Replicator
 
-_COUNTED: Final = (encode(HeartbeatResponse(1, 0))[:1], encode(RequestVoteResponse(1))[:1])
+_COUNTED: Final = (encode(ReadIndexProbeResponse(1, 0))[:1], encode(RequestVoteResponse(1))[:1])
 """The first bytes of the messages that count."""
 
 
@@ -59,7 +59,7 @@ class QuorumRules:
 
     def _count(self, peer: int, data: bytes) -> None:
         message = decode(data)
-        if isinstance(message, HeartbeatResponse):
+        if isinstance(message, ReadIndexProbeResponse):
             newest = message.term, message.round
             self._confirmed[peer] = max(newest, self._confirmed.get(peer, newest))
         else:

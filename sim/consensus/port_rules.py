@@ -176,7 +176,7 @@ class PortRules:
                 answer = decode(self._answers[each])
                 if isinstance(answer, AppendEntriesResponse) and answer.term == term:
                     # After a refusal it is not known what was acknowledged before.
-                    holders += answer.differs or answer.upto >= index
+                    holders += answer.rejected or answer.match_index >= index
         return holders > len(voters) // 2
 
     def _check_vote(

@@ -74,8 +74,8 @@ class FollowerFuzzer(Fuzzer):
             self.note("->", answer := messages.decode(data))
             if isinstance(answer, messages.AppendEntriesResponse):
                 self._rules.sent(peer, answer)
-                if answer.term == self._term and not answer.differs:
-                    self._acknowledged = max(self._acknowledged, answer.upto)
+                if answer.term == self._term and not answer.rejected:
+                    self._acknowledged = max(self._acknowledged, answer.match_index)
         for entry in self._log[: self._acknowledged][-3:]:
             assert self._disk.holds(entry), f"INV-DURABLE-ON-DISK: it lacks {entry}"
         same("refused messages", member.engine.refused_frames, 0)

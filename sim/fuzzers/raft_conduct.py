@@ -171,13 +171,13 @@ class Conduct:
             follower.unanswered_bytes = 0
             if isinstance(message, wire.NeedSnapshot):
                 self._unfounded.add(peer)
-            if getattr(message, "differs", True):
+            if getattr(message, "rejected", True):
                 follower.may_probe, follower.sent_index = True, 0
             if message.term == self._role.term:
                 follower.heard_ms = self._now_ms
             if follower.commit >= follower.removed_at:
                 follower.removed_at = 0
-            if getattr(message, "upto", 0) >= follower.snapshot[1]:
+            if getattr(message, "match_index", 0) >= follower.snapshot[1]:
                 follower.snapshot = _NEVER_MS, 0
 
     def _check_answer(self, asked: Message, answers: Sequence[Message], out: RaftOutput) -> None:
@@ -196,8 +196,8 @@ class Conduct:
                 same("answer to a PreVote", found, due)
         elif isinstance(asked, wire.AppendEntries):
             for each in answers:
-                if isinstance(each, wire.AppendEntriesResponse) and each.differs:
-                    assert each.upto <= log.last_index, "it rejects one entry at a time"
+                if isinstance(each, wire.AppendEntriesResponse) and each.rejected:
+                    assert each.match_index <= log.last_index, "it rejects one entry at a time"
                     assert not self._member.installing, "it rejects entries during an install"
         elif isinstance(asked, wire.ForwardedProposal) and not role.is_leader and not out.role:
             assert not any(each.append for each in out.persist), "a follower orders a proposal"
@@ -266,7 +266,7 @@ class Conduct:
         for peer, message in sent:
             if isinstance(message, wire.AppendEntries):
                 self._check_append(self._follower(peer), message)
-            elif isinstance(message, wire.Heartbeat):
+            elif isinstance(message, wire.ReadIndexProbe):
                 assert peer in self.linked, "it asks a member without a link to confirm a read"
         is_cut = self._member.written.base_index or any(each.drop_to for each in out.persist)
         for peer, index in out.send_snapshot:

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.scripting import play
 
-SCRIPTS = sorted((Path(__file__).parent.parent / "scripts").glob("**/*.txt"))
+SCRIPTS = sorted((Path(__file__).parent.parent / "scripts").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)

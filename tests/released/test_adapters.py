@@ -17,6 +17,7 @@ from net.http2.limits import Rate
 from net.http2.wire import ConnectionFault, ErrorCode, Fault
 from net.pb import rpc_pb2 as pb
 from tests.support.grpc_world import GrpcWorld
+from tests.support.raft_scripting import SCRIPTS, play
 from tests.support.random_states import do
 
 hashing, rounds = import_module("core.hashing"), import_module("core.rounds")
@@ -121,3 +122,27 @@ def test_a_snapshot_is_sent_whole_by_pumping_without_a_time(
     assert (heard.status, digest) == ((0, ""), hashlib.sha256(b"".join(body)).digest())
     assert pump(world.maintenance) is False
     world.close()
+
+
+def test_an_engine_with_the_released_rules_does_what_the_scripts_say() -> None:
+    make = import_module("net.raft.factory").decisions_of(has_library_decide=False)
+    assert make is import_module("net.raft.rules").RaftRules
+    assert [path.stem for path in SCRIPTS if play(path, make) != path.read_text()] == []
+
+
+def test_the_flags_of_progress_and_room_read_and_set_their_states() -> None:
+    follower = import_module("net.raft.progress").Progress(2, must_send=True)
+    assert (follower.must_send, follower.wants_snapshot) == (True, False)
+    follower.wants_snapshot = True
+    assert follower.asks_snapshot(0, 5)
+    follower.got_snapshot(10, well=False)
+    assert (follower.state.value, follower.snapshot_ms) == ("snapshot", 1_010)
+    room = import_module("net.raft.room").Room(is_held=True, is_lacking=True)
+    room.is_held = False
+    assert (room.is_held, room.is_lacking, room.space.value) == (False, True, "on reserve")
+
+
+def test_a_response_takes_its_fields_by_their_old_names() -> None:
+    response = import_module("net.raft.messages").AppendEntriesResponse
+    old = response(term=2, upto=7, differs=True, stamp=1)._replace(upto_term=1)
+    assert old == (2, old.upto, old.differs, 1, old.upto_term) == (2, 7, True, 1, 1)

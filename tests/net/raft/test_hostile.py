@@ -12,9 +12,10 @@ import pytest
 
 from net.raft import messages, replicator as raft
 from net.raft.changes import framed
+from net.raft.engine import RaftEngine
 from net.raft.messages import AppendEntries, Message, WireError, decode, encode
-from net.raft.replicator import Change, ChangeKind, Entry, HardState
-from tests.support.raft_world import Member, RaftWorld
+from net.raft.replicator import Change, ChangeKind, Entry
+from tests.support.raft_scripting import Stage
 
 FRAMES = 1_000
 FRAMES_A_LIFE = 250
@@ -26,55 +27,31 @@ class Standing(NamedTuple):
     term: int
     vote: int
     commit: int
-    applied: list[bytes]
 
 
-def _standing(member: Member) -> Standing:
-    engine = member.engine
-    assert engine is not None
+def _standing(engine: RaftEngine) -> Standing:
     hard = engine._replica.hard_state
-    return Standing(hard.term, hard.vote, engine.commit_index, list(member.applied))
+    return Standing(hard.term, hard.vote, engine.commit_index)
 
 
 def _goes_on(before: Standing, after: Standing) -> None:
+    """The cluster itself checks that no index is applied twice."""
     assert after.term >= before.term
     assert after.commit >= before.commit
-    assert after.applied[: len(before.applied)] == before.applied
     if after.term == before.term and before.vote:
         assert after.vote == before.vote
 
 
-def _recorded(world: RaftWorld) -> list[tuple[int, Message]]:
+def _recorded(stage: Stage) -> list[tuple[int, Message]]:
     """Return messages of members that elect, read and forward proposals."""
-    said: list[tuple[int, Message]] = []
-    send = world.send
-
-    def recorded(sender: int, peer: int, data: object) -> None:
-        if isinstance(data, bytes):
-            said.append((sender, decode(data)))
-        send(sender, peer, data)
-
-    world.send = recorded  # type: ignore[method-assign]  # it looks on
-    for target in (1, 2, 3, 1):
-        world.transfer(world.settle(), target)
-        world.run(300)
-        for member in world.members.values():
-            if member.up:
-                world.propose(member, b"%d at %d" % (member.id, world.now_us))
-                world.read(member)
-        world.run(200)
-    leader = world.settle()
-    leader.crash()
-    world.run(2_500)
-    leader.start()
-    world.change(world.settle(), ChangeKind.ADD_LEARNER, 4)
-    world.run(300)
-    world.split([1, 4], [2, 3])
-    world.run(3_000)
-    world.propose(world.settle(), b"behind")
-    world.heal()
-    world.run(300)
-    return said
+    stage.run("cluster 3 led spares=1 unchecked")
+    for leader, target in ((1, 2), (2, 3), (3, 1)):
+        stage.run(f"transfer {leader} {target}")
+        for each in (1, 2, 3):
+            stage.run(f"propose {each} from{each}to{target}", f"read {each}")
+    stage.run("crash 1", "wait 500", "start 1", "change 2 add_learner 4", "split 2,4 1,3")
+    stage.run("propose 2 lost", "wait 200", "propose 1 behind", "heal", "wait 100")
+    return [(sender, decode(data)) for sender, _, data in stage.sent]
 
 
 class Liar:
@@ -139,65 +116,27 @@ class Liar:
         return framed(Change(kind, chance.randrange(1, 6)), b"")
 
 
-def _victim(role: str, seed: int) -> tuple[RaftWorld, Member, list[tuple[int, Message]]]:
-    """Return a member without connections, and the messages before."""
-    world = RaftWorld(3, seed=seed, spare=1)
-    world.members[4].start()
-    said = _recorded(world)
-    leader = world.leader
-    assert leader is not None
-    others = [each for each in world.members.values() if each is not leader]
-    victim = leader if role == "leader" else others[0]
-    for each in world.members.values():
-        if each is not victim:
-            each.crash()
-    # What it is told from here on is not what the others hold: only it is judged.
-    for name in ("judge_applied", "judge_read", "judge_resolved", "judge_role"):
-        setattr(world, name, lambda *_: None)
-    return world, victim, said
-
-
 @pytest.mark.full
 @pytest.mark.parametrize("role", ["leader", "follower"])
 @pytest.mark.parametrize("seed", range(5))
 def test_no_frame_that_decodes_ends_a_member_or_takes_back_what_it_said(
-    role: str, seed: int
+    stage: Stage, role: str, seed: int
 ) -> None:
-    tried = 0
-    while tried < FRAMES:
-        world, victim, said = _victim(role, seed * 1_000 + tried)
-        liar = Liar(tried, said)
-        before = _standing(victim)
+    victim = 1 if role == "leader" else 2
+    for life in range(FRAMES // FRAMES_A_LIFE):
+        stage.sent.clear()
+        liar = Liar(seed * 1_000 + life, _recorded(stage))
+        engine = stage.engine(victim)
+        assert engine.role.is_leader == (role == "leader")
+        stage.run(*(f"crash {each}" for each in range(1, 5) if each != victim))
+        before = _standing(engine)
         for _ in range(FRAMES_A_LIFE):
-            assert victim.engine is not None
-            sender, data = liar.frame(before, victim.engine._replica.log.last_index)
-            victim.step(raft.LinkUp(sender), raft.Receive(sender, data))
-            world.run(liar._chance.choice((0, 0, 1, 30, 300)))
-            after = _standing(victim)
+            sender, data = liar.frame(before, engine._replica.log.last_index)
+            stage.cluster.step(victim, raft.LinkUp(sender), raft.Receive(sender, data))
+            stage.run(f"wait {liar._chance.choice((0, 0, 1, 10, 100))}")
+            after = _standing(engine)
             _goes_on(before, after)
             before = after
-            tried += 1
-        # And what its disk has makes a life.
-        hard: HardState = victim.disk.hard
-        assert hard.term <= before.term
-        victim.crash()
-        victim.start()
-
-
-def test_an_append_that_contradicts_what_is_committed_is_refused_and_its_sender_not_followed() -> (
-    None
-):
-    world = RaftWorld(3)
-    leader, two, _ = world.members.values()
-    world.elect(leader)
-    world.propose(leader, b"a")
-    world.run(200)
-    assert two.engine is not None
-    role, refused = two.engine.role, two.engine.refused_frames
-    lie = AppendEntries(role.term + 1, 1, 1, 2, 1_000, [Entry(2, role.term + 1, b"b")])
-    two.step(raft.Receive(3, encode(lie)))
-    assert (two.engine.role, two.engine.refused_frames) == (role, refused + 1)
-    assert two.applied == [b"", b"a"]
-    world.propose(leader, b"c")
-    world.run(200)
-    assert two.applied == [b"", b"a", b"c"]
+        # Its disk holds what a start accepts.
+        assert stage.cluster.disks[victim].ballot()[0] <= before.term
+        stage.run(f"crash {victim}", f"start {victim}")

@@ -18,7 +18,7 @@ from net.raft.messages import (
     encode,
 )
 from net.raft.replicator import Change, ChangeKind, Entry
-from tests.support.raft_world import RaftWorld
+from tests.support.raft_scripting import Stage
 
 NUMBERS = st.integers(0, messages.NUMBER_MAX - 1)
 TERMS = st.integers(1, messages.NUMBER_MAX - 1)
@@ -46,8 +46,8 @@ MESSAGES: st.SearchStrategy[Message] = st.one_of(
     st.builds(messages.RequestVoteResponse, TERMS),
     st.builds(messages.TimeoutNow, TERMS),
     st.builds(messages.HigherTerm, TERMS),
-    st.builds(messages.Heartbeat, TERMS, NUMBERS),
-    st.builds(messages.HeartbeatResponse, TERMS, NUMBERS),
+    st.builds(messages.ReadIndexProbe, TERMS, NUMBERS),
+    st.builds(messages.ReadIndexProbeResponse, TERMS, NUMBERS),
     st.builds(messages.ReadIndexRequest, TERMS, NUMBERS),
     st.builds(messages.ReadIndexResponse, TERMS, NUMBERS, NUMBERS),
     st.builds(messages.ForwardedProposal, TERMS, NUMBERS, PAYLOADS),
@@ -127,64 +127,30 @@ def _garbage(chance: random.Random, frames: list[bytes]) -> Iterator[bytes]:
         yield bytes(frame)
 
 
-def test_ten_thousand_garbage_frames_change_nothing() -> None:
-    world = RaftWorld(3)
-    frames: list[bytes] = []
-    send = world.send
-
-    def recorded(sender: int, peer: int, data: object) -> None:
-        if isinstance(data, bytes):
-            frames.append(data)
-        send(sender, peer, data)
-
-    world.send = recorded  # type: ignore[method-assign]  # it looks on
-    leader = world.settle()
-    for number in range(20):
-        world.propose(leader, b"%d" % number)
-    world.run(300)
-    chance = random.Random(4)
-    sender = next(each for each in world.members.values() if each is not leader)
-    assert leader.engine is not None
-    engine, before = leader.engine, (leader.engine.role, leader.applied_index)
-    tried = 0
-    for frame in _garbage(chance, frames):
+def test_ten_thousand_garbage_frames_change_nothing(stage: Stage) -> None:
+    stage.run("cluster 3 led", *(f"propose 1 w{number}" for number in range(20)))
+    engine, tried = stage.engine(1), 0
+    for frame in _garbage(random.Random(4), [data for _, _, data in stage.sent]):
         try:
             decode(frame)
         except WireError:
-            out = engine.step(world.now_us // 1000, [raft.Receive(sender.id, frame)])
+            out, _ = stage.step(1, raft.Receive(2, frame))
             asked = (out.persist, out.apply, out.resolved, out.read_ready, out.role)
             assert asked == ([], [], [], [], None)
             tried += 1
             if tried == 10_000:
                 break
-    assert engine.refused_frames == 10_000
-    assert (engine.role, leader.applied_index) == before
+    assert (engine.refused_frames, engine.role, engine.commit_index) == (tried, (2, 1, True), 24)
 
 
-def test_frames_that_come_again_change_nothing() -> None:
-    world = RaftWorld(3)
-    frames: list[tuple[int, int, bytes]] = []
-    send = world.send
-
-    def recorded(sender: int, peer: int, data: object) -> None:
-        if isinstance(data, bytes):
-            frames.append((sender, peer, data))
-        send(sender, peer, data)
-
-    world.send = recorded  # type: ignore[method-assign]  # it looks on
-    leader = world.settle()
-    for number in range(20):
-        world.propose(world.members[1 + number % 3], b"%d" % number)
-    world.run(300)
-    once = list(frames)
-    applied = [list(each.applied) for each in world.members.values()]
-    role = leader.engine.role if leader.engine else None
-    for sender, peer, data in once:
-        world.members[peer].step(raft.Receive(sender, data))
-    world.run(300)
-    assert [each.applied for each in world.members.values()] == applied
-    assert leader.engine is not None
-    assert leader.engine.role == role
+def test_frames_that_come_again_change_nothing(stage: Stage) -> None:
+    stage.run("cluster 3 led unchecked", *(f"propose {1 + n % 3} w{n}" for n in range(20)))
+    for sender, peer, data in list(stage.sent):
+        stage.cluster.step(peer, raft.Receive(sender, data))
+    assert stage.run("wait 300", "status") == [
+        "1: leader in term 2 applied=24 voters=1,2,3",
+        "2,3: follows 1 in term 2 applied=24 voters=1,2,3",
+    ]
 
 
 def test_the_term_of_a_proposal_is_below_the_limit():

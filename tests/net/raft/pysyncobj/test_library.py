@@ -16,9 +16,9 @@ import pysyncobj
 import pytest
 from pysyncobj import SyncObj, syncobj
 
-from net.raft.pysyncobj import library
+from net.raft.pysyncobj import decisions, library
 from net.raft.pysyncobj.library import LIBRARY_VERSION, SUBSTITUTED, USED
-from tests.support.raft_world import RaftWorld
+from tests.support.raft_scripting import Stage
 
 SOURCES = {
     "config.py": "fbbc7ff9f18e4d15a7fd563376e42f5bd192956879d4b810b056d5248b955698",
@@ -65,10 +65,9 @@ def test_what_is_called_of_the_library_is_there(name: str) -> None:
 
 
 def test_a_life_that_ends_leaves_nothing_to_the_garbage_collector() -> None:
-    world = RaftWorld(3)
-    follower = next(each for each in world.members.values() if each is not world.settle())
-    assert follower.engine is not None
-    decides = follower.engine._leader.decisions
+    stage = Stage(decisions)
+    stage.run("cluster 3 led unchecked")
+    decides = stage.engine(2)._leader.decisions
     decides.resign()
     gc.collect()
     gc.disable()
