@@ -219,7 +219,7 @@ class Follower:
         elif not is_known and not message.previous:
             replica.send(peer, NeedSnapshot(message.term, message.stamp))
         else:
-            before = message.previous - 1
+            before = max(0, message.previous - 1)  # A faulty leader may give index 0 a term.
             hint = max(log.retreat(before, message.previous_term), min(replica.commit, before))
             its_term = log.term_at(hint)
             replica.send(

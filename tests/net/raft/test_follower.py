@@ -26,6 +26,10 @@ def test_a_rejection_points_before_the_entry_that_differs():
     assert answers(follower(), AppendEntries(2, 3, 2, 1, 7, ())) == [(2, 2, True, 7, 1)]
 
 
+def test_a_term_for_index_zero_is_rejected_and_ends_no_member():
+    assert answers(follower(), AppendEntries(2, 0, 2, 1, 7, ())) == [(2, 0, True, 7, 0)]
+
+
 def test_entries_in_the_space_of_the_reserve_are_acknowledged():
     engine = follower()
     engine.step(0, [raft.DiskRoom(writes=False), raft.DiskRoom(writes=True)])
