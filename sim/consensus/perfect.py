@@ -160,7 +160,7 @@ class PerfectEngine(FixedMembership, LedgerCandidate):
         self._lose_offered()
         self._out.read_lost += self._reads
         self._reads.clear()
-        for asker in self._rounds.lose():
+        for asker in self._rounds.take_all():
             if asker.member == self._me:
                 self._out.read_lost.append(asker.token)
             else:
