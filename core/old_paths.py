@@ -103,6 +103,8 @@ MODULES: Final[Mapping[str, str]] = {
     "net.correspondence": "net.event_loop.outbox",
     "net.deadlines": "net.event_loop.timers",
     "net.driver": "net.event_loop.driver",
+    "net.etcd.port": "net.retired.port",
+    "net.event_loop.full_disk": "net.retired.full_disk",
     "net.duration": "net.observe.duration",
     "net.etcd.decode": "net.pb.decode",
     "net.etcd.pb": "net.pb",
@@ -469,18 +471,37 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "TOKEN_WAIT_MS": "net.etcd.user_checks.TOKEN_WAIT_MS",
     },
     "net.event_loop.apply_queue": {"Backlog": "ApplyQueue"},
-    "net.event_loop.driver": {"Driver.packs": "proposals"},
+    "net.event_loop.driver": {
+        "Driver.packs": "proposals",
+        **{
+            f"Driver.{name}": f"net.retired.driver.{name}"
+            for name in (
+                "append_batch", "append_switch", "clock_us", "disk_full", "is_reserve_gone",
+                "on_disk_full", "on_standing_aside", "replay", "send_now", "sync_here", "turn",
+            )
+        },
+    },  # fmt: skip
     "net.event_loop.driver_io": {"ASK": "LEADER_REQUEST", "TELL": "LEADER_ANSWER"},
     "net.event_loop.leader_request_codec": {
         "Remote": "ForwardedBy",
         "encode_question": "encode_request",
         "decode_question": "decode_request",
     },
-    "net.event_loop.metric_updates": {"Tally": "MetricUpdates", "Scrubs": "CompactionTimes"},
+    "net.event_loop.metric_updates": {
+        "Tally": "MetricUpdates",
+        "Scrubs": "CompactionTimes",
+        "MetricUpdates.answered": "net.retired.driver.answered",
+    },
     "net.event_loop.outbox": {"Correspondence": "Outbox"},
-    "net.event_loop.pending_syncs": {"Unsynced": "PendingSyncs"},
+    "net.event_loop.pending_syncs": {
+        "Unsynced": "PendingSyncs",
+        "PendingSyncs.needs_thread": "net.retired.driver.needs_thread",
+    },
     "net.event_loop.proposals": {"Packs": "Proposals"},
-    "net.event_loop.staged_snapshots": {"Received": "StagedSnapshots"},
+    "net.event_loop.staged_snapshots": {
+        "Received": "StagedSnapshots",
+        "StagedSnapshots.judged": "discard_unrequested",
+    },
     "net.event_loop.timers": {"Deadlines": "Timers"},
     "net.peers.stream": {"Offer": "SnapshotOffer", "Taken": "SnapshotWritten"},
     "net.raft.decisions": {

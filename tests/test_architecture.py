@@ -74,7 +74,7 @@ OWNERS = {
     "jwt": {"net/etcd"},
     "minio": {"server/backups"},
     "lz4": {"net/backup"},
-    "outcome": {"net/etcd", "net/transport", "sim/environment", "sim/tier_2"},
+    "outcome": {"net/transport", "sim/environment", "sim/tier_2"},
     "prometheus_client": {"server/http"},
     "pysyncobj": {"net/raft/pysyncobj"},
     "rich": {"server/cli", "sim/batches"},

@@ -1,1 +1,1 @@
-"""etcd's API: the gRPC services, and the client port that connects them with the driver."""
+"""etcd's API: the gRPC services, and the client port that serves their connections."""

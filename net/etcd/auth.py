@@ -40,6 +40,7 @@ from net.etcd.credentials import Credentials, signed
 from net.etcd.login import NAME_BYTES_MAX, Logins
 from net.etcd.passwords import PasswordJobs
 from net.event_loop.driver import DriverInput
+from net.event_loop.inbox import Inbox
 from net.observe.telemetry import Logger
 from net.passwords import COST_DEFAULT, hash_of
 from net.pb import auth_pb2 as pb
@@ -64,9 +65,9 @@ class AuthService:
         bits: Callable[[int], int],
         bcrypt_cost: int = COST_DEFAULT,
         boundary: Boundary = NO_BOUNDARY,
+        inbox: Inbox | None = None,
     ) -> None:
-        self.inputs: list[DriverInput] = []
-        """Requests to the core; the port passes them on."""
+        self.inputs = (inbox or Inbox()).inputs
         self.passwords = PasswordJobs(bcrypt_cost, boundary)
         self.credentials = credentials
         self.logins = Logins(

@@ -24,7 +24,7 @@ from core.model.operations import (
 )
 from core.node import Node
 from net.etcd.calls import Call, Onward
-from net.event_loop.driver import DriverInput
+from net.event_loop.inbox import Inbox
 from net.observe.metrics import Metrics
 from net.pb import rpc_pb2 as pb
 
@@ -41,9 +41,9 @@ class Cluster:
         header: Callable[[], bytes],
         new_id: Callable[[Sequence[str]], int],
         metrics: Metrics | None = None,
+        inbox: Inbox | None = None,
     ) -> None:
-        self.inputs: list[DriverInput] = []
-        """Requests to the core; the port passes them on."""
+        self.inputs = (inbox or Inbox()).inputs
         self._node = node
         self._header = header
         self._new_id = new_id

@@ -11,8 +11,9 @@ from attrs import frozen
 from core.events.inputs import ChangeReceived
 from core.model.errors import BAD_TRANSFEREE, NOT_LEADER, TIMED_OUT_TRANSFER
 from net.etcd.calls import Call, Hidden
-from net.event_loop.driver import Driver, DriverInput
+from net.event_loop.driver import Driver
 from net.event_loop.driver_io import Io, LeadershipTo
+from net.event_loop.inbox import Inbox
 from net.pb import rpc_pb2 as pb
 
 TRANSFER_MS = 5_000
@@ -25,11 +26,10 @@ class _Pending:
 
 
 class Leadership:
-    """Transfers under way. Owned by the client port, through `Maintenance`."""
+    """Transfers under way. Owned by `Maintenance`."""
 
-    def __init__(self, driver: Driver) -> None:
-        self.inputs: list[DriverInput] = []
-        """Inputs for the driver; the port passes them on."""
+    def __init__(self, driver: Driver, inbox: Inbox | None = None) -> None:
+        self.inputs = (inbox or Inbox()).inputs
         self._driver = driver
         self._pending: dict[int, _Pending] = {}
         self._token = 0

@@ -40,7 +40,9 @@ from net.etcd.credentials import Credentials, Unapplied
 from net.etcd.encode import Encoder
 from net.etcd.health_service import HealthService
 from net.etcd.leadership import Leadership
-from net.event_loop.driver import Driver, Io, Job
+from net.event_loop.driver import Driver
+from net.event_loop.driver_io import Io, Job
+from net.event_loop.inbox import Inbox
 from net.event_loop.metric_updates import sizes_of
 from net.faultpoint import faultpoint
 from net.integrity.repair import StoreRepair
@@ -119,7 +121,7 @@ class DoctorRequest(NamedTuple):
 
 
 class Maintenance:
-    """Answers requests that need driver and store. Owned by the client port."""
+    """Answers requests that need driver and store."""
 
     def __init__(
         self,
@@ -134,23 +136,25 @@ class Maintenance:
         auth: AuthService | None = None,
         saving: Saving | None = None,
         build: str = "",
+        inbox: Inbox | None = None,
     ) -> None:
         """`saving` writes snapshots; by default in a process, under another VFS in a job."""
-        self.jobs: list[tuple[Job, Callable[[object], None]]] = []
-        """Jobs for the port to submit, each with a callback for its result."""
+        self.inbox = inbox = inbox or Inbox()
+        self.jobs = inbox.jobs
         self.is_defragmenting = False
         self.is_receiving = False
         """Whether a snapshot from another member is about to replace the store."""
         self._driver = driver
-        self.leadership = Leadership(driver)
+        self.leadership = Leadership(driver, inbox)
         self.on_removed: Callable[[], None] = lambda: None
         """Called once when this member was removed from the cluster; it ends the member."""
         self.doctor: Callable[[DoctorRequest], None] | None = None
         self._is_removed = False
         self.health = HealthService()
         self.auth = auth or AuthService(
-            driver.node, Credentials(driver.node, log), encoder.answer, log, bits=randbits
-        )
+            driver.node, Credentials(driver.node, log), encoder.answer, log,
+            bits=randbits, inbox=inbox,
+        )  # fmt: skip
         self.cluster = cluster
         self._encoder = encoder
         self._log = log
@@ -309,7 +313,7 @@ class Maintenance:
         state = driver.node.state
         role = driver.engine.role
         errors = [] if role.leader else [NO_LEADER.text]
-        if self._driver.disk_full:
+        if self._driver.space.is_full:
             errors.append("the disk of this member is full")
         if driver.metrics.damaged_files:
             errors.append("a file of this member is damaged and is being repaired")
@@ -390,7 +394,7 @@ class Maintenance:
             self._finish_defragment(_DAMAGED)
             return
         assert isinstance(result, Copy), "INV-JOB-RESULT"
-        if not self._driver.append_switch(
+        if not self._driver.writer.append_switch(
             result.generation, result.index, lambda: self._switch(result.generation)
         ):
             self._log.error(
@@ -474,7 +478,7 @@ class Maintenance:
             return
         if not driver.flush_now(driver.node.now_ms):
             # The snapshot would lack acknowledged writes.
-            call.fail(NO_SPACE if driver.disk_full else _STORE_BEHIND)
+            call.fail(NO_SPACE if driver.space.is_full else _STORE_BEHIND)
             return
         self._snapshots += 1
         path = f"{self._directory}/snapshot-{self._snapshots}.tmp"

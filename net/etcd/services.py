@@ -47,7 +47,7 @@ from net.etcd.handlers import (
 )
 from net.etcd.open_calls import OpenCalls
 from net.etcd.user_checks import UserChecks
-from net.event_loop.driver import DriverInput
+from net.event_loop.inbox import Inbox
 from net.http2.stream import Head, Kind
 from net.observe.metrics import Metrics
 from net.pb import rpc_pb2 as pb
@@ -74,9 +74,10 @@ class Services:
         lease_ttl_s_min: int = LEASE_TTL_S_MIN,
         bits: Callable[[int], int] = randbits,
         boundary: Boundary = NO_BOUNDARY,
+        inbox: Inbox | None = None,
     ) -> None:
         self.boundary = boundary
-        self.inputs: list[DriverInput] = []
+        self.inputs = (inbox or Inbox()).inputs
         self.parsed_bytes = 0
         """The size of the unusual transactions among `inputs`, which are slow to parse."""
         self.now_ms = 0

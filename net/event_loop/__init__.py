@@ -1,1 +1,1 @@
-"""The driver: one member's turns. It proposes, persists, sends, applies and answers."""
+"""A member's loop and its driver: it proposes, persists, sends, applies and answers."""

@@ -1,14 +1,14 @@
-"""The driver: runs a member's steps in the order *propose, persist, send, apply, answer*. No trio.
+"""The driver: passes events between core, engine, journal and store, in a fixed order.
 
-The reactor in production and the event heap of the simulator both just call `turn`. The driver
-owns node, engine, journal and store buffer. It reaches files through their ports, gets the time as
-an argument, and returns blocking work as `Job`s that the caller runs and reports back.
+That order is *propose, persist, send, apply, answer*. `net.event_loop.member_loop` calls it. It
+gets the time as an argument, never waits for a sync, and touches no connection: all that is left
+for the loop to do is in the `Io` of the turn.
 
 INV-REPLY-AFTER-PERSIST: an answer to a command leaves only after its pack is durable, because the
 engine gives out a pack for applying only after `Persisted`.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, groupby
 from typing import cast
 
@@ -29,22 +29,16 @@ from core.events.effects import (
 )
 from core.events.inputs import CommandReceived, Committed, Input, ReadReady, Ticked
 from core.model.codec import LONG_ENTRY_KIND, Proposed
-from core.model.ids import Index, MemberId, Term
+from core.model.ids import Index
 from core.model.members import configuration, fits
 from core.model.tuples import new
-from core.mvcc.compaction import is_scrubbed
 from core.node import Node
 from net.disk import DiskFull
 from net.event_loop.apply_queue import ApplyQueue
-from net.event_loop.checkpoints import Checkpoints
-from net.event_loop.counting import (
-    CompactionTimes,
-    count_applied,
-    count_facts,
-    count_failed,
-    count_reads,
-)
+from net.event_loop.background import BackgroundWork
+from net.event_loop.counting import count_applied, count_facts, count_failed, count_reads
 from net.event_loop.disk_delay import DiskDelay
+from net.event_loop.disk_space import DiskHooks, DiskSpace
 from net.event_loop.driver_io import (
     RAFT,
     DriverInput as DriverInput,
@@ -60,16 +54,16 @@ from net.event_loop.driver_io import (
     Staged,
     Synced as Synced,
 )
-from net.event_loop.full_disk import FullDisk
+from net.event_loop.flushes import Flushes
+from net.event_loop.journal_writer import JournalWriter
 from net.event_loop.outbox import Outbox, progress_of
-from net.event_loop.pending_syncs import PendingSyncs
-from net.event_loop.proposals import Proposals
-from net.event_loop.scrub_pace import QUIET_MS, ScrubPace
+from net.event_loop.proposals import Proposals, decode_entry
+from net.event_loop.scrub_pace import QUIET_MS
 from net.event_loop.staged_snapshots import StagedSnapshots
 from net.event_loop.store_buffer import Pace, StoreBuffer
 from net.event_loop.timers import NEVER_MS, Timers
 from net.faultpoint import faultpoint
-from net.journal import PACK as PACK_FRAME, Frame, HardState, Journal, SnapshotMark, StoreSwitch
+from net.journal import Journal
 from net.observe.metrics import Metrics
 from net.raft import replicator as raft
 from net.raft.changes import change_of
@@ -78,15 +72,18 @@ from net.raft.replicator import Replicator
 from net.store.store import Store
 
 DEFAULT_PACE = Pace()
+NO_HOOKS = DiskHooks()
 ANSWERS_FIRST_MIN = 16
-"""A turn with so many answers sends them, and starts its sync, before it does any housekeeping:
-clients and disk then work meanwhile. That gave 15 % more puts with 256 clients."""
-_FRAME_BYTES = 32
-"""About what the journal adds to a payload."""
+"""A turn with so many answers and a sync leaves its housekeeping to the next turn: clients and
+disk then work meanwhile. That gave 15 % more puts with 256 clients."""
+_NOT_FOR_THE_CORE = frozenset((
+    Synced, JobDone, PeerMessage, PeerUp, PeerDown, SnapshotArrived, SnapshotGone, LeadershipTo,
+    raft.Withhold,
+))  # fmt: skip
 
 
 class Driver:
-    """Runs one member: passes events between core, engine, journal, store and network."""
+    """The state of one running member. A turn is `begin_turn`, then `end_turn`."""
 
     def __init__(
         self,
@@ -96,74 +93,66 @@ class Driver:
         store: Store,
         metrics: Metrics,
         pace: Pace = DEFAULT_PACE,
+        *,
+        clock_us: Callable[[], int] = int,
+        hooks: DiskHooks = NO_HOOKS,
     ) -> None:
+        """`clock_us` serves histograms alone, and decides nothing."""
         self.node = node
         self.engine = engine
         self.journal = journal
         self.store = store
         self.metrics = metrics
-        self._compaction_times = CompactionTimes(metrics)
         self.buffer = StoreBuffer(node.state, pace)
-        self._full = FullDisk()
-        self.clock_us: Callable[[], int] = int
-        """A clock for histograms alone: its value (0 at first) decides nothing."""
-        self.on_disk_full: Callable[[], None] = lambda: None
-        """Releases the reserve, so that the next batch (the alarm, deletes) has room on the
-        disk."""
-        self.on_standing_aside: Callable[[], None] = lambda: None
-        """Reports that the disk is full, and that the other members continue without it."""
-        self.on_disk_state: Callable[[raft.DiskState, int], None] = lambda state, waited_ms: None
-        """Reports a new state of the disk, with the age of its oldest unfinished write."""
-        self.sync_here: Callable[[int], bool] = lambda _: False
-        """If that is quick: syncs a batch, sends what `release` returns, and returns true."""
-        self.send_now: Callable[[Io], None] = lambda _: None
-        """May send a turn's output before its housekeeping, and removes what it has sent."""
-        self._pace = pace
         self.proposals = Proposals(node.config.origin, node.config.request_timeout_ms)
         self._raft_inputs: list[raft.RaftInput] = [raft.Tick()]
-        self._pending_syncs = PendingSyncs()
-        self.disk_delay = DiskDelay(self._pending_syncs, node.config)
+        """For the engine's next step. Shared with `space`, so it is never replaced."""
+        self.space = DiskSpace(node, engine, journal, self._raft_inputs, hooks)
+        self.writer = JournalWriter(journal, self.space, metrics, clock_us)
+        self.disk_delay = DiskDelay(self.writer.syncs, node.config)
+        self._flushes = Flushes(self.space, pace)
+        self._background = BackgroundWork(node, metrics, clock_us)
         self._apply_queue = ApplyQueue(pace)
-        self._checkpoints = Checkpoints(pace)
-        self._scrub_pace = ScrubPace()
-        self._preparing = False
-        self._has_put_off = False
-        """Whether the last turn left its housekeeping to this one."""
-        self._timers = Timers(pace.idle_ms)
-        self._store_due_ms: int | None = None
-        self._has_stepped = self._had_work = True
-        """Whether the node took an input in this turn, and had more work after the last one."""
         self._outbox = Outbox()
         self._staged_snapshots = StagedSnapshots()
-        self._shell = self._own_inputs()
-        self._io, self._hold_flushes = Io(), False
-        self._untold: list[Input] = []
-        """Changes of disk space that the core has not been told yet."""
+        self._timers = Timers(pace.idle_ms)
+        self._clock_us = clock_us
+        self._pace = pace
+        self._io = Io()
+        self._has_stepped = True
+        """Whether the core took an input in this turn."""
+        self._skips_housekeeping = False
+        """Whether this turn leaves its housekeeping to the next one."""
 
-    def turn(self, now_ms: int, inputs: Sequence[DriverInput]) -> Io:
-        """Process all inputs since the last turn, in order, and all work that they cause."""
+    # A turn.
+
+    def begin_turn(self, now_ms: int, inputs: Sequence[DriverInput]) -> Io:
+        """Process the inputs since the last turn, in order; return the turn's output so far.
+
+        `continue_turn` and `end_turn` add to the same `Io`.
+        """
         io = self._io = Io()
         node = self.node
         self.metrics.turns_total += 1
         node.advance(now_ms)
         node_inputs: list[Input] = []
-        shell = self._shell
         for given in inputs:
-            if type(given) in shell:
-                shell[type(given)](given)
-            else:
+            if type(given) not in _NOT_FOR_THE_CORE:
                 node_inputs.append(given)  # type: ignore[arg-type]  # all others are the core's
+            elif type(given) is PeerMessage:
+                self._receive(given)
+            else:
+                self._take(given)
         if self._apply_queue.begin_turn():
             self._apply_some(now_ms)
         if now_ms >= self._timers.soon_at_ms:
             self._raft_inputs.append(raft.Tick())
         if self._raft_inputs:
             self._step_engine(now_ms)
-        if self._untold:
-            untold, self._untold = self._untold, []
-            self._perform(chain.from_iterable(map(node.step, untold)), now_ms)
+        while self.space.node_inputs:
+            self._perform(node.step(self.space.node_inputs.pop(0)), now_ms)
         if node_inputs:
-            self._scrub_pace.quiet_at_ms = now_ms + QUIET_MS
+            self._background.scrub_pace.quiet_at_ms = now_ms + QUIET_MS
         if len(node_inputs) >= COMMANDS_MIN:
             self._step_node(node_inputs, now_ms)
         else:
@@ -174,62 +163,144 @@ class Driver:
         self._pass_requests(now_ms)
         if self._raft_inputs:
             self._step_engine(now_ms)
-        if self._pending_syncs.waiting and not (io.sends or io.replies or io.notices):
-            self._finish_write(now_ms)
-        if node.failed:
-            count_failed(self.metrics, node.failed)
-        self._end_turn(io, now_ms)
-        return io
-
-    def replay(self, committed: Committed) -> None:
-        """Apply a pack that is durable from before the start; no client waits for its answers."""
-        self._io = Io()
-        self._perform(self.node.step(committed), 0)
-        if self.buffer.is_due(0):
-            self.flush_now(0)
-
-    def flush_now(self, now_ms: int) -> bool:
-        """Write the gathered rows to the store; return False if that must wait.
-
-        It waits while the disk is full, another process has locked the file, or the store is copied
-        to its next generation, which would lack the rows. They stay in the journal and the buffer.
-        """
-        if self._hold_flushes or (self._full.was_full and not self._may_store()):
-            return False
-        try:
-            return self.buffer.flush(self.store, now_ms)
-        except DiskFull:
-            self._note_full()
-            return False
-
-    def hold_flushes(self, hold: bool) -> None:
-        """Pause writes to the store while it is copied to its next generation."""
-        self._hold_flushes = hold
-
-    def _end_turn(self, io: Io, now_ms: int) -> None:
-        """Offer the output, do housekeeping, and say when the next turn is due."""
-        node, syncs = self.node, self._pending_syncs
         if self._outbox.asked:
             self._outbox.tell(io)
-        self._has_put_off = len(io.replies) >= ANSWERS_FIRST_MIN and self._may_put_off()
-        work_due_ms = NEVER_MS
-        if self._has_put_off:
-            self._had_work, work_due_ms = True, now_ms
-        else:
-            if (io.replies or io.sends or io.notices) and not syncs.needs_thread:
-                self.send_now(io)
-            self._had_work = (self._has_stepped or self._had_work) and node.has_work()
-            if self._had_work:
-                work_due_ms = self._work(now_ms)
-            self._keep_house(now_ms)
+        syncs = self.writer.syncs
+        # Never twice in a row, and not after a full slice: the store would fall behind.
+        self._skips_housekeeping = (
+            ANSWERS_FIRST_MIN <= len(io.replies) < self._pace.apply_commands
+            and bool(syncs.waiting)
+            and not self._skips_housekeeping
+        )
         if syncs.waiting and not syncs.is_syncing:
-            syncs.ask(io, is_awaited=self._awaits_disk())
+            is_awaited = self._outbox.is_holding or sum(self.engine.members.values()) <= 1
+            syncs.ask(io, is_awaited=is_awaited)
+        return io
+
+    def release(self, batch: int) -> list[PeerMessage]:
+        """Return the messages that may leave now that the journal is durable up to `batch`.
+
+        `continue_turn` with that batch must follow.
+        """
+        if not self._outbox.is_holding:
+            return []
+        return self._outbox.released(self.writer.syncs.sequence_of(batch))
+
+    def continue_turn(self, now_ms: int, batch: int) -> None:
+        """Apply and answer what waited for `batch`, which was synced within this turn.
+
+        `Io.sync` then names a further batch to sync, or is 0.
+        """
+        io, syncs = self._io, self.writer.syncs
+        io.sync = 0
+        self._made_durable(batch)
+        self._step_engine(now_ms)
+        # No further turn follows this sync, so submit waiting requests now.
+        self._pass_requests(now_ms)
+        if self._outbox.asked:
+            self._outbox.tell(io)
+        if syncs.waiting:
+            syncs.ask(io, is_awaited=False)
+
+    def end_turn(self, now_ms: int) -> None:
+        """Do a slice of long work, write to the store, and say when the next turn is due."""
+        io, node, background = self._io, self.node, self._background
+        if node.failed:
+            count_failed(self.metrics, node.failed)
+        work_due_ms = NEVER_MS
+        if self._skips_housekeeping:
+            background.is_pending, work_due_ms = True, now_ms
+        else:
+            background.is_pending = (self._has_stepped or background.is_pending) and node.has_work()
+            if background.is_pending:
+                work_due_ms = self._work(now_ms)
+            quiet_at_ms = background.scrub_pace.quiet_at_ms
+            if job := self._flushes.write_due(self.buffer, self.store, now_ms, quiet_at_ms):
+                io.jobs.append(job)
+            if self.journal.wants_preparation and (job := self.writer.begin_preparing()):
+                io.jobs.append(job)
         io.busy = work_due_ms <= now_ms or bool(self._raft_inputs or self._apply_queue.waiting)
         node_due, self._has_stepped = node.next_due_ms if self._has_stepped else None, False
-        due_ms = self._timers.next_ms(node_due, self._store_due_ms)
+        due_ms = self._timers.next_ms(node_due, self._flushes.due_ms)
         if work_due_ms < due_ms and not io.busy:
             due_ms = work_due_ms
         io.next_deadline_ms = due_ms if due_ms > now_ms else now_ms
+
+    # Between turns.
+
+    def apply_committed(self) -> None:
+        """Before the first turn: apply the entries that the engine starts with as committed."""
+        first = Index(self.node.state.applied_index + 1)
+        if first > self.engine.commit_index:
+            return
+        for index, term, payload in self.journal.read(first, Index(self.engine.commit_index)):
+            commands = decode_entry(raft.Entry(index, term, payload))
+            self._io = Io()  # No client waits for this output.
+            self._perform(self.node.step(Committed(index, term, commands)), 0)
+            if self.buffer.is_due(0):
+                self.flush_now(0)
+
+    def flush_now(self, now_ms: int) -> bool:
+        """Write all applied changes to the store; return False if that must wait.
+
+        It waits while the disk is full, another process has locked the file, or flushes are held.
+        """
+        return self._flushes.write_all(self.buffer, self.store, now_ms)
+
+    def hold_flushes(self, hold: bool) -> None:
+        """Pause writes to the store while it is copied to its next generation."""
+        self._flushes.is_held = hold
+
+    # Inputs.
+
+    def _receive(self, given: PeerMessage) -> None:
+        peer, channel, data = given
+        if channel != RAFT:
+            if (heard := self._outbox.heard(given)) is not None:
+                self._perform(self.node.step(heard), self.node.now_ms)
+        elif len(data) <= SHORT_ENTRY_BYTES_MAX or _may_send_long(self.node, peer, data):
+            self._raft_inputs.append(new(raft.Receive, (peer, data)))
+
+    def _take(self, given: DriverInput) -> None:
+        """Take an input that is neither a peer's message nor for the core."""
+        raft_inputs = self._raft_inputs
+        if type(given) is Synced:
+            self._made_durable(given.batch)
+            return
+        match given:
+            case JobDone("checkpoint", result):
+                self._flushes.checkpoints.end()
+                if isinstance(result, DiskFull):
+                    self.space.write_refused()
+                else:
+                    assert isinstance(result, int), "INV-JOB-RESULT"
+                    # The store holds all up to this index durably, so the journal may drop it.
+                    raft_inputs.append(raft.SnapshotTaken(result, 0))
+            case JobDone():
+                self.writer.end_preparing()
+            case PeerUp(peer) | PeerDown(peer):
+                is_up = type(given) is PeerUp
+                raft_inputs.append(raft.LinkUp(peer) if is_up else raft.LinkDown(peer))
+                self._perform(self.node.step(core_inputs.Linked(peer, is_up)), self.node.now_ms)
+            case SnapshotArrived(peer, staged):
+                self._staged_snapshots.add(staged)
+                raft_inputs.append(raft.SnapshotReceived(peer, staged.index, staged.term))
+            case SnapshotGone():
+                raft_inputs.append(raft.SnapshotSent(*given))
+            case LeadershipTo():
+                raft_inputs.append(raft.Transfer(*given))
+            case _:
+                raft_inputs.append(cast(raft.Withhold, given))
+
+    def _made_durable(self, batch: int) -> None:
+        for sequence, then in self.writer.syncs.done(batch):
+            if sequence:
+                self._outbox.persisted(self._io, sequence)
+                self._raft_inputs.append(new(raft.Persisted, (sequence,)))
+            if then is not None:
+                then()
+
+    # The core.
 
     def _step_node(self, inputs: list[Input], now_ms: int) -> None:
         """Pass inputs to the core in order; consecutive commands together, if it admits all."""
@@ -283,6 +354,24 @@ class Driver:
         if changed:
             self.buffer.add_changes(changed, now_ms, commands)
 
+    def _refuse(self, sequences: list[int], now_ms: int) -> None:
+        """Tell the core of commands that were dropped before they were proposed."""
+        if sequences:
+            self._perform(self.node.step(core_inputs.Refused(sequences, disk_full=False)), now_ms)
+
+    def _work(self, now_ms: int) -> int:
+        """Do a slice of the core's long work, if one is due; return when the next one is."""
+        effects, due_ms = self._background.run_slice(
+            now_ms, self.buffer.put_bytes, is_disk_full=self.space.is_full
+        )
+        if effects is not None:
+            self._perform(effects, now_ms)
+            if self._outbox.asked:
+                self._outbox.tell(self._io)
+        return due_ms
+
+    # Time.
+
     def _tick(self, now_ms: int) -> None:
         self._io.has_news = True
         # Process pending keepalives before any lease expires.
@@ -295,145 +384,15 @@ class Driver:
         if self.node.timed_out_sequence > self.proposals.dropped_to:
             self._refuse(self.proposals.drop_to(self.node.timed_out_sequence), now_ms)
         if not self.disk_delay.is_quiet:
-            self._mind_delay(now_ms)
-        if self._checkpoints.is_owed(self.metrics.wal_write_bytes):
+            self._judge_disk_delay(now_ms)
+        if self._flushes.checkpoints.is_owed(self.metrics.wal_write_bytes):
             self.buffer.hurry(now_ms)
         if self._staged_snapshots.wanted is not None:
             self._install(self._staged_snapshots.wanted)
-        if self._full.is_full:
-            self._mind_disk(now_ms)
+        if self.space.is_full:
+            self.space.tick(now_ms)
 
-    def _pass_requests(self, now_ms: int) -> None:
-        """Make the waiting reads and commands inputs of the engine's next step."""
-        if self._has_stepped and (reads := self.node.begin_reads()):
-            self._perform(reads, now_ms)
-        if (packs := self.proposals).waiting or packs.changes or packs.held:
-            self._propose_batch(now_ms)
-
-    def _propose_batch(self, now_ms: int) -> None:
-        """Pass the waiting commands to the engine once no sync is in progress.
-
-        Without a leader they wait, until the request timeout.
-        """
-        packs = self.proposals
-        if packs.held:
-            self._refuse(packs.late(now_ms), now_ms)
-        if packs.patience_ms and not self.engine.role.leader:
-            packs.hold(now_ms)
-            return
-        if packs.held:
-            packs.release(now_ms)
-        if self._pending_syncs.is_syncing or not (packs.waiting or packs.changes):
-            return
-        self.metrics.batch_commands.observe(len(packs.waiting) + len(packs.changes))
-        self._raft_inputs += packs.make()
-        if packs.changes:
-            self._raft_inputs += packs.make_changes()
-
-    def _step_engine(self, now_ms: int) -> None:
-        """Step the engine until it has no more output at this time."""
-        io, outbox = self._io, self._outbox
-        while self._raft_inputs:
-            inputs = self._raft_inputs
-            self._raft_inputs = []
-            out = self.engine.step(now_ms, inputs)
-            refused = 0
-            for persist in out.persist:
-                if not self.append_batch(persist, refused):
-                    refused = refused or persist.sequence
-            for peer, data, after in out.send:
-                if not refused or after < refused:
-                    outbox.send(io, new(PeerMessage, (peer, RAFT, data)), after)
-            if out.install is not None:
-                self._install(out.install)
-            for outcome in out.resolved:
-                self._resolved(outcome, now_ms)
-            if (role := out.role) is not None:
-                io.has_news = True
-                lead: Input = core_inputs.Deposed(role.term, role.leader)
-                if role.is_leader:
-                    lead = core_inputs.Elected(role.term)
-                late = core_inputs.Refused(self.proposals.outdated(), disk_full=False)
-                self._perform(chain(self.node.step(late), self.node.step(lead)), now_ms)
-            if out.apply:
-                self._apply_queue.add(out.apply)
-            if self._apply_queue.waiting and not (
-                outbox.is_holding and self._pending_syncs.waiting
-            ):
-                self._apply_some(now_ms)
-            for token, index in out.read_ready:
-                began_us = self.clock_us()
-                effects = self.node.step(new(ReadReady, (token, index)))
-                count_reads(self.metrics, effects, self.clock_us() - began_us)
-                self._perform(effects, now_ms)
-            if out.read_lost:
-                self.metrics.read_indexes_failed_total += len(out.read_lost)
-                for token in out.read_lost:
-                    self._perform(self.node.step(core_inputs.ReadLost(token)), now_ms)
-            if out.send_snapshot or out.transferred:
-                io.snapshots += out.send_snapshot
-                io.transferred += out.transferred
-            self._timers.heed(out.next_deadline_ms, out.soon_ms)
-            if self._staged_snapshots.staged:
-                self._staged_snapshots.judged()
-
-    def append_batch(self, persist: raft.Persist, refused: int) -> bool:
-        """Append one batch to the journal, or refuse it.
-
-        After a refused batch all later ones are refused.
-        """
-        frames: list[Frame] = []
-        size_bytes = 0
-        if persist.hard_state is not None:
-            term, vote, commit = persist.hard_state
-            frames.append(HardState(Term(term), MemberId(vote), Index(commit)).frame())
-            size_bytes = len(frames[0].payload) + _FRAME_BYTES
-        if persist.truncate_from is not None:
-            self.journal.truncate_from(Index(persist.truncate_from))
-        for entry in persist.append:
-            frames.append(Frame(PACK_FRAME, Term(entry.term), Index(entry.index), entry.payload))
-            size_bytes += len(entry.payload) + _FRAME_BYTES
-        if persist.drop_to is not None:
-            self.journal.drop_to(Index(persist.drop_to))
-        if not persist.sequence:
-            return True
-        has_given_up = self._full.has_given_up
-        if refused or not self._append(frames):
-            durable = self.store.durable_applied() if has_given_up else 0
-            self._raft_inputs.append(raft.PersistRefused(persist.sequence, durable))
-            self._outbox.withdraw(persist.sequence)
-            return False
-        self.metrics.wal_write_bytes += size_bytes
-        self._pending_syncs.add(persist.sequence, size_bytes=size_bytes)
-        return True
-
-    def append_switch(self, generation: int, index: int, then: Callable[[], None]) -> bool:
-        """Write the frame that makes another store generation the valid one; False: disk full.
-
-        `then` runs in the turn that learns that the frame is durable.
-        """
-        if not self._append([StoreSwitch(generation, Index(index)).frame()]):
-            return False
-        self._pending_syncs.add(0, then)
-        return True
-
-    def _append(self, frames: list[Frame]) -> bool:
-        """Append one batch to the journal; return False if the disk is full."""
-        try:
-            began_us = self.clock_us()
-            faultpoint("persist.before")
-            self.journal.append(frames)
-            faultpoint("persist.after")
-            self.metrics.wal_write_us.observe(self.clock_us() - began_us)
-        except DiskFull:
-            self._note_full()
-            return False
-        self._pending_syncs.appended += 1
-        return True
-
-    # A disk that does not keep up.
-
-    def _mind_delay(self, now_ms: int) -> None:
+    def _judge_disk_delay(self, now_ms: int) -> None:
         """Judge the disk by its unfinished writes; tell engine, core and operator."""
         delay = self.disk_delay
         before = delay.state
@@ -443,197 +402,126 @@ class Driver:
             self._raft_inputs.append(state)
         if state is before:
             return
-        self.on_disk_state(state, delay.waited_ms)
+        self.space.hooks.report_delay(state, delay.waited_ms)
         if state.stands_aside != before.stands_aside:
             if state.stands_aside:
                 self._refuse(self.proposals.drop_all(), now_ms)
             self._perform(self.node.step(core_inputs.StandsAside(state.stands_aside)), now_ms)
 
-    def _refuse(self, sequences: list[int], now_ms: int) -> None:
-        """Tell the core of commands that were dropped before they were proposed."""
-        if sequences:
-            self._perform(self.node.step(core_inputs.Refused(sequences, disk_full=False)), now_ms)
+    # The engine.
 
-    # A full disk.
+    def _pass_requests(self, now_ms: int) -> None:
+        """Make the waiting reads and commands inputs of the engine's next step.
 
-    @property
-    def disk_full(self) -> bool:
-        """Whether journal or store found no room. The shell clears it once the reserve is whole.
-
-        The shell sets it if the reserve was released in order to start. The space of the reserve
-        is used at once if the cluster needs this disk, else it is kept until the cluster does.
+        Commands gather while a sync is under way. Without a leader they wait for one, until the
+        request timeout.
         """
-        return self._full.is_full
-
-    @disk_full.setter
-    def disk_full(self, is_full: bool) -> None:
-        if is_full == self._full.is_full:
+        if self._has_stepped and (reads := self.node.begin_reads()):
+            self._perform(reads, now_ms)
+        proposals = self.proposals
+        if not (proposals.waiting or proposals.changes or proposals.held):
             return
-        if is_full:
-            self._begin_full(refuses=not self.engine.needs_disk)
-            self._full.is_reserve_gone = True
+        if proposals.held:
+            self._refuse(proposals.late(now_ms), now_ms)
+        if proposals.patience_ms and not self.engine.role.leader:
+            proposals.hold(now_ms)
             return
-        self._full.end()
-        self.journal.spare_room(False)
-        self._untold.append(core_inputs.DiskRoom(has_room=True))
-        self._raft_inputs.append(raft.DiskRoom(writes=True, is_free=True))
-
-    @property
-    def is_reserve_gone(self) -> bool:
-        """Whether the reserve was released: to start, or because the cluster needs this disk."""
-        return self._full.is_reserve_gone
-
-    def _begin_full(self, *, refuses: bool) -> None:
-        """Tell engine and core that the disk is full, unless they know."""
-        if not self._full.begin(refuses=refuses):
+        if proposals.held:
+            proposals.release(now_ms)
+        if self.writer.syncs.is_syncing or not (proposals.waiting or proposals.changes):
             return
-        self.journal.spare_room(True)
-        self._untold.append(core_inputs.DiskRoom(has_room=False))
-        self._raft_inputs.append(raft.DiskRoom(writes=not refuses))
-        if not self.engine.needs_disk:
-            self.on_standing_aside()
+        self.metrics.batch_commands.observe(len(proposals.waiting) + len(proposals.changes))
+        self._raft_inputs += proposals.make()
+        if proposals.changes:
+            self._raft_inputs += proposals.make_changes()
 
-    def _note_full(self) -> None:
-        """Handle a full disk: release the reserve if the cluster needs this disk."""
-        full = self._full
-        self._begin_full(refuses=True)
-        if full.has_given_up:
-            # Raise the alarm before clients use up the space of the reserve.
-            self._untold.append(core_inputs.Refused((), disk_full=True))
-        else:
-            self._give_up_if_needed()
+    def _step_engine(self, now_ms: int) -> None:
+        """Step the engine until it has no more input, and carry out each output."""
+        io, outbox, raft_inputs = self._io, self._outbox, self._raft_inputs
+        while raft_inputs:
+            inputs = [*raft_inputs]
+            raft_inputs.clear()
+            out = self.engine.step(now_ms, inputs)
+            refused = self.persist_all(out.persist) if out.persist else 0
+            for peer, data, after in out.send:
+                if not refused or after < refused:
+                    outbox.send(io, new(PeerMessage, (peer, RAFT, data)), after)
+            if out.install is not None:
+                self._install(out.install)
+            if out.resolved or out.role is not None:
+                self._report_outcomes(out.resolved, out.role, now_ms)
+            if out.apply:
+                self._apply_queue.add(out.apply)
+            # A follower acknowledges its newest entries first: the leader waits for that.
+            if self._apply_queue.waiting and not (outbox.is_holding and self.writer.syncs.waiting):
+                self._apply_some(now_ms)
+            for token, index in out.read_ready:
+                began_us = self._clock_us()
+                effects = self.node.step(new(ReadReady, (token, index)))
+                count_reads(self.metrics, effects, self._clock_us() - began_us)
+                self._perform(effects, now_ms)
+            for token in out.read_lost:
+                self.metrics.read_indexes_failed_total += 1
+                self._perform(self.node.step(core_inputs.ReadLost(token)), now_ms)
+            if out.send_snapshot or out.transferred:
+                io.snapshots += out.send_snapshot
+                io.transferred += out.transferred
+            self._timers.heed(out.next_deadline_ms, out.soon_ms)
+            if self._staged_snapshots.staged:
+                self._staged_snapshots.discard_unrequested()
 
-    def _give_up_if_needed(self) -> None:
-        if self._full.is_needed(self.engine):
-            self.on_disk_full()
-            self._untold.append(core_inputs.Refused((), disk_full=True))
+    def persist_all(self, writes: Sequence[raft.Persist]) -> int:
+        """Append the engine's writes; return the sequence number of the first refused one, or 0."""
+        refused = 0
+        for persist in writes:
+            was_on_reserve = self.space.is_alarmed
+            if not self.writer.append_batch(persist, refused):
+                refused = refused or persist.sequence
+                # Once the reserve is used up too, only a shorter journal can make room.
+                droppable = self.store.durable_applied() if was_on_reserve else 0
+                self._raft_inputs.append(raft.PersistRefused(persist.sequence, droppable))
+                self._outbox.withdraw(persist.sequence)
+        return refused
 
-    def _may_store(self) -> bool:
-        """Whether the journal holds everything that the store would get: INV-LOG-COVERS-STATE."""
-        return self._full.may_store(self.node.state.applied_index, self.engine.durable_index)
-
-    def _mind_disk(self, now_ms: int) -> None:
-        """While the disk is full: release the reserve if needed, and retry refused writes."""
-        self._give_up_if_needed()
-        if (tried := self._full.next_try(now_ms)) is not None:
-            self._raft_inputs.append(tried)
-
-    def _sync_done(self, given: Synced) -> None:
-        self._made_durable(given.batch)
-
-    def _made_durable(self, batch: int) -> None:
-        for sequence, then in self._pending_syncs.done(batch):
-            if sequence:
-                self._outbox.persisted(self._io, sequence)
-                self._raft_inputs.append(new(raft.Persisted, (sequence,)))
-            if then is not None:
-                then()
-
-    def _finish_write(self, now_ms: int) -> None:
-        """If a small batch waits for this disk alone, sync, apply and answer it in this turn.
-
-        A second turn would cost as much as the write. Call it only while no output waits.
-        """
-        batch = self._pending_syncs.appended
-        if self._pending_syncs.is_lone and self._awaits_disk() and self.sync_here(batch):
-            self._made_durable(batch)
-            self._step_engine(now_ms)
-            # No turn for `Synced` follows, which would pass on what an election or a command freed.
-            self._pass_requests(now_ms)
-
-    def _awaits_disk(self) -> bool:
-        """Whether work can continue right after the sync, without another member's answer."""
-        return self._outbox.is_holding or sum(self.engine.members.values()) <= 1
-
-    def _resolved(self, outcome: raft.Outcome, now_ms: int) -> None:
-        may_wait = outcome.refused and not self._full.has_given_up
-        if may_wait and self.proposals.take_back(outcome.token, now_ms):
-            return
-        sequences = self.proposals.give_up(outcome.token)
-        if sequences:
-            refused = core_inputs.Refused(sequences, self._full.has_given_up)
-            fate = refused if outcome.refused else core_inputs.Lost(sequences)
-            self._perform(self.node.step(fate), now_ms)
-
-    def release(self, batch: int) -> list[PeerMessage]:
-        """Return the messages that may leave once the journal is durable up to `batch`.
-
-        `Synced` with that batch must follow.
-        """
-        if not self._outbox.is_holding:
-            return []
-        return self._outbox.released(self._pending_syncs.sequence_of(batch))
+    def _report_outcomes(
+        self, outcomes: Sequence[raft.Outcome], role: raft.Role | None, now_ms: int
+    ) -> None:
+        """Tell the core of packs that were refused or lost, and of a new term or leader."""
+        proposals, is_disk_full = self.proposals, self.space.is_alarmed
+        for outcome in outcomes:
+            if outcome.refused and not is_disk_full and proposals.take_back(outcome.token, now_ms):
+                continue
+            if sequences := proposals.give_up(outcome.token):
+                refused = core_inputs.Refused(sequences, is_disk_full)
+                fate = refused if outcome.refused else core_inputs.Lost(sequences)
+                self._perform(self.node.step(fate), now_ms)
+        if role is not None:
+            self._io.has_news = True
+            lead: Input = core_inputs.Deposed(role.term, role.leader)
+            if role.is_leader:
+                lead = core_inputs.Elected(role.term)
+            outdated = core_inputs.Refused(proposals.outdated(), disk_full=False)
+            self._perform(chain(self.node.step(outdated), self.node.step(lead)), now_ms)
 
     def _apply_some(self, now_ms: int) -> None:
+        """Apply committed entries, as many as this turn's slice has room for."""
+        node = self.node
         for entry, commands in self._apply_queue.slice(self.proposals):
-            self._apply(entry, commands, now_ms)
-
-    def _apply(self, entry: raft.Entry, commands: Sequence[Proposed], now_ms: int) -> None:
-        self._scrub_pace.quiet_at_ms = now_ms + QUIET_MS
-        began_us = self.clock_us()
-        effects = self.node.step(new(Committed, (entry.index, entry.term, commands)))
-        count_applied(self.metrics, commands, self.clock_us() - began_us)
-        self._perform(effects, now_ms, commands)
-        if (change := change_of(entry.payload)) is not None:
-            assert fits(self.node.state.members, change), "INV-CHANGE-FITS"
-        faultpoint("apply.after")
-
-    # Other members.
-
-    def _link(self, given: PeerUp | PeerDown) -> None:
-        peer, up = given.peer, isinstance(given, PeerUp)
-        self._raft_inputs.append(raft.LinkUp(peer) if up else raft.LinkDown(peer))
-        self._perform(self.node.step(core_inputs.Linked(peer, up)), self.node.now_ms)
-
-    def _hear(self, given: PeerMessage) -> None:
-        peer, channel, data = given
-        if channel == RAFT:
-            # An older member forwards long entries unchecked, and would drop them as a follower.
-            if len(data) <= SHORT_ENTRY_BYTES_MAX or self._may_send_long(peer, data):
-                self._raft_inputs.append(new(raft.Receive, (peer, data)))
-        elif (heard := self._outbox.heard(given)) is not None:
-            self._perform(self.node.step(heard), self.node.now_ms)
-
-    def _may_send_long(self, peer: int, data: bytes) -> bool:
-        contacts = self.node.membership.contacts
-        return not forwards_long_entry(data) or contacts.reads(peer, LONG_ENTRY_KIND)
-
-    def _own_inputs(self) -> Mapping[type, Callable[..., None]]:
-        """Return what handles each kind of input that is not the core's."""
-        return {
-            Synced: self._sync_done,
-            JobDone: self._job_done,
-            PeerMessage: self._hear,
-            PeerUp: self._link,
-            PeerDown: self._link,
-            SnapshotArrived: self._snapshot_arrived,
-            SnapshotGone: self._tell_engine,
-            LeadershipTo: self._tell_engine,
-            raft.Withhold: self._pass_to_engine,
-        }
-
-    def _pass_to_engine(self, given: raft.Withhold) -> None:
-        self._raft_inputs.append(given)
-
-    def _tell_engine(self, given: SnapshotGone | LeadershipTo) -> None:
-        is_sent = isinstance(given, SnapshotGone)
-        self._raft_inputs.append(raft.SnapshotSent(*given) if is_sent else raft.Transfer(*given))
+            self._background.scrub_pace.quiet_at_ms = now_ms + QUIET_MS
+            began_us = self._clock_us()
+            effects = node.step(new(Committed, (entry.index, entry.term, commands)))
+            count_applied(self.metrics, commands, self._clock_us() - began_us)
+            self._perform(effects, now_ms, commands)
+            if (change := change_of(entry.payload)) is not None:
+                assert fits(node.state.members, change), "INV-CHANGE-FITS"
+            faultpoint("apply.after")
 
     # Snapshots of other members.
 
-    def _snapshot_arrived(self, given: SnapshotArrived) -> None:
-        staged = given.staged
-        self._staged_snapshots.add(staged)
-        self._raft_inputs.append(raft.SnapshotReceived(given.peer, staged.index, staged.term))
-
     def _install(self, wanted: tuple[int, int]) -> None:
-        """Write the frames that make the received store valid and restart the log after it."""
+        """Record in the journal that a received store counts; `_tick` retries on a full disk."""
         staged = self._staged_snapshots.want(wanted)
-        index, term = Index(staged.index), Term(staged.term)
-        mark = SnapshotMark(index, term, b"").frame()
-        switch = StoreSwitch(staged.generation, index).frame()
-        if self._append([mark, switch]):
-            self._pending_syncs.add(0, lambda: self._switch_to(staged))
+        if self.writer.append_install(staged, lambda: self._switch_to(staged)):
             self._staged_snapshots.take(staged)
 
     def _switch_to(self, staged: Staged) -> None:
@@ -653,69 +541,10 @@ class Driver:
         self._raft_inputs.append(raft.SnapshotInstalled(staged.index, members))
         faultpoint("install.after")
 
-    # Housekeeping, in slices.
 
-    def _may_put_off(self) -> bool:
-        """Whether a sync follows, and housekeeping can wait for a turn without falling behind."""
-        if self._has_put_off or len(self._io.replies) >= self._pace.apply_commands:
-            return False
-        return bool(self._pending_syncs.waiting)
+def _may_send_long(node: Node, peer: int, data: bytes) -> bool:
+    """Whether to take a long message.
 
-    def _work(self, now_ms: int) -> int:
-        """Do a slice of the core's background work; return when the next one is due."""
-        node, state = self.node, self.node.state
-        scrub_ms = NEVER_MS if is_scrubbed(state) else self._scrub_due_ms()
-        scrubs = now_ms >= scrub_ms
-        if not (scrubs or node.has_work(scrubs=False)):
-            return scrub_ms
-        if scrubs:
-            self._scrub_pace.freed(now_ms, state.change_count, self.buffer.put_bytes)
-        began_us = self.clock_us()
-        effects = node.work(scrubs=scrubs)
-        self._compaction_times.worked(effects, began_us, self.clock_us())
-        self._perform(effects, now_ms)
-        if self._outbox.asked:
-            self._outbox.tell(self._io)
-        # Commands that the work has proposed need the next turn too.
-        self._had_work = node.has_work(scrubs=scrubs) or Propose in map(type, effects)
-        if self._had_work:
-            return now_ms
-        self._had_work = not is_scrubbed(state)
-        return scrub_ms if self._had_work else NEVER_MS
-
-    def _scrub_due_ms(self) -> int:
-        if self.node.is_scrub_awaited or self._full.is_full:
-            return 0
-        return self._scrub_pace.due_ms(self.node.state.change_count, self.buffer.put_bytes)
-
-    def _keep_house(self, now_ms: int) -> None:
-        self._store_due_ms = None
-        must_wait = self._full.was_full and not self._may_store()
-        if must_wait or self._hold_flushes or self._checkpoints.is_emptying:
-            self.buffer.wait(now_ms)
-        elif (due := self.buffer.due_at_ms(self._scrub_pace.quiet_at_ms)) is not None:
-            self._store_due_ms = due if now_ms < due else self._flush_some(now_ms)
-        if self.journal.wants_preparation and not self._preparing:
-            self._preparing = True
-            self._io.jobs.append(Job("prepare", self.journal.prepare_next))
-
-    def _flush_some(self, now_ms: int) -> int | None:
-        try:
-            self.buffer.flush_some(self.store, now_ms)
-        except DiskFull:
-            self._note_full()
-        if (checkpoint := self._checkpoints.begin(self.store)) is not None:
-            self._io.jobs.append(checkpoint)
-        return None if self._checkpoints.is_emptying else self.buffer.due_at_ms()
-
-    def _job_done(self, done: JobDone) -> None:
-        if done.kind == "checkpoint":
-            self._checkpoints.end()
-            if isinstance(done.result, DiskFull):
-                self._note_full()
-                return
-            assert isinstance(done.result, int), "INV-JOB-RESULT"
-            # The store holds everything up to this index durably, so the journal may drop it.
-            self._raft_inputs.append(raft.SnapshotTaken(done.result, 0))
-        elif done.kind == "prepare":
-            self._preparing = False
+    An older member forwards long entries unchecked, and would drop them as a follower.
+    """
+    return not forwards_long_entry(data) or node.membership.contacts.reads(peer, LONG_ENTRY_KIND)

@@ -29,6 +29,12 @@ def sizes_of(driver: Driver) -> Sizes:
     return sizes(node.state.resident_bytes, free_bytes, node.config.quota_bytes)
 
 
+def count_sliced(metrics: Metrics, answer: Answer, took_ms: int) -> None:
+    """Record the duration of a request that was computed over several turns."""
+    timed = metrics.range_us if type(answer) is RangeParts else metrics.hash_rev_us
+    timed.observe(took_ms * 1000)
+
+
 class MetricUpdates:
     """Updates the metrics that are derived from state changes between two turns."""
 
@@ -58,11 +64,6 @@ class MetricUpdates:
         if leader != self._leader:
             self._leader = leader
             self._metrics.leader_changes_seen_total += bool(leader)
-
-    def answered(self, answer: Answer, took_ms: int) -> None:
-        """Record the duration of a request that was computed over several turns."""
-        timed = self._metrics.range_us if type(answer) is RangeParts else self._metrics.hash_rev_us
-        timed.observe(took_ms * 1000)
 
     def job_took(self, kind: str, took_us: int, *, is_done: bool = True) -> None:
         """Record how long a job ran; one that is done in steps counts once, after the last."""

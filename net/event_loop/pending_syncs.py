@@ -32,10 +32,7 @@ class PendingSyncs:
     def add(
         self, sequence: int, then: Callable[[], None] | None = None, *, size_bytes: int = 0
     ) -> None:
-        """Register the newest batch.
-
-        The engine's write `sequence`, or one with a callback `then`.
-        """
+        """Register the newest batch: the engine's write `sequence`, or one with a callback."""
         self.waiting.append((self.appended, sequence, then))
         self._size_bytes += size_bytes
 
@@ -44,16 +41,8 @@ class PendingSyncs:
         """Whether one small batch waits, and no sync is under way."""
         return not self.is_syncing and len(self.waiting) == 1 and self._size_bytes <= LONE_BYTES_MAX
 
-    @property
-    def needs_thread(self) -> bool:
-        """Whether the sync thread must be asked at the end of this turn."""
-        return bool(self.waiting) and not self.is_syncing and not self.is_lone
-
     def ask(self, io: Io, *, is_awaited: bool) -> None:
-        """Request a sync of all batches.
-
-        `is_awaited` if this member has work that waits for it.
-        """
+        """Request a sync of all batches. `is_awaited`: no other member's answer is needed too."""
         io.is_lone = self.is_lone
         self.is_syncing = True
         io.sync = self.appended

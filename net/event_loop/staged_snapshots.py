@@ -38,7 +38,7 @@ class StagedSnapshots:
         self.staged.remove(staged)
         self.wanted = None
 
-    def judged(self) -> None:
+    def discard_unrequested(self) -> None:
         """Discard the snapshots that the engine, told of all of them, did not ask for."""
         if self.wanted is None:
             for staged in self.staged:

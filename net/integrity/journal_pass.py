@@ -51,7 +51,7 @@ def _segment(
 
 def journal_repair(driver: Driver) -> Generator[Callable[[], object], Any, str | None]:
     """Replace all segments; return None, or why that must be tried again. Raises as a write."""
-    if driver.disk_full or not driver.flush_now(driver.node.now_ms):
+    if driver.space.is_full or not driver.flush_now(driver.node.now_ms):
         return "the store cannot be written now"
     store = driver.store
     try:

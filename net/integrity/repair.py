@@ -108,7 +108,7 @@ class StoreRepair:
             if self._work is None:
                 self._require_room()
             copy = (self._work or self._rebuilding()).whole()
-            if not driver.append_switch(copy.generation, copy.index, lambda: None):
+            if not driver.writer.append_switch(copy.generation, copy.index, lambda: None):
                 raise DiskFull(self._directory)
         except (StoreError, DiskFull) as error:
             self._log.error("the store stays damaged", reason=str(error))
@@ -144,7 +144,7 @@ class StoreRepair:
         needed = min(state.resident_bytes, store.in_use_bytes()) + HEADROOM_BYTES
         # After a full disk the state may be ahead of the journal: INV-LOG-COVERS-STATE.
         is_ahead = state.applied_index > driver.journal.last_index
-        if driver.disk_full or is_ahead or store.disk.free_bytes(self._directory) < needed:
+        if driver.space.is_full or is_ahead or store.disk.free_bytes(self._directory) < needed:
             raise DiskFull(self._directory)
 
     def _rebuilding(self) -> IncrementalJob[Copy]:

@@ -57,7 +57,7 @@ def _pages(driver: Driver, store: Store) -> Pass:
     yield store.checkpoint
     position: int | None = 0
     # A full disk can leave half a page behind, whose valid version is in the WAL.
-    while position is not None and not driver.disk_full:
+    while position is not None and not driver.space.is_full:
         position = yield partial(store.check_pages, position)
 
 

@@ -1,4 +1,4 @@
-"""The other members, for the client port (`net.etcd.port.Peers`), over any kind of links.
+"""The other members, for the loop (`net.event_loop.ports.ConnectedPeers`), over any links.
 
 Production and the simulator run this same object; only the links differ. Messages are checked here
 before the driver gets them: a malformed one closes the link and changes nothing.

@@ -1,6 +1,6 @@
 """Interfaces between the reactor and what it serves: `Application`, and a `Codec` per connection.
 
-Protocols only. The application is the member's client port (`net.etcd.port`); its codecs are
+Protocols only. The application is `net.etcd.application`; its codecs are
 `net.http2.connection.Connection` for clients and the member protocol for peers.
 """
 
@@ -111,8 +111,5 @@ class Application(Protocol):
         ...
 
     def goes_on(self) -> bool:
-        """Do the work left until after the turn's output; return whether to run another at once.
-
-        That next turn reads no connection: its input is already there.
-        """
+        """Whether another turn is due at once, now that the output of this one was sent."""
         ...

@@ -146,7 +146,7 @@ class Scheduler:
         index = driver.node.state.applied_index if is_claimed else 0
         revision, deadline_s = driver.node.state.revision, trio.current_time() + STORE_LAG_S_MAX
         while driver.store.meta.index < index or driver.store.meta.revision < revision:
-            if driver.disk_full or trio.current_time() > deadline_s:
+            if driver.space.is_full or trio.current_time() > deadline_s:
                 return Outcome(failure="the store lacks the newest writes: is its disk full?")
             await trio.sleep(LOOK_S / 10)
         try:

@@ -92,7 +92,7 @@ class Instruments:
             commit_index=driver.engine.commit_index,
             applied_index=driver.node.state.applied_index,
             quota_bytes=metrics.quota_backend_bytes,
-            is_disk_full=driver.disk_full,
+            is_disk_full=driver.space.is_full,
             disk_free_bytes=metrics.disk_available_bytes,
             memory_used_bytes=metrics.memory_used_bytes,
             memory_limit_bytes=metrics.memory_limit_bytes,

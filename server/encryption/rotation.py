@@ -15,7 +15,7 @@ from attrs import define
 from core.model.errors import Failure
 from net.disk import DiskFull
 from net.encryption.keys import Key, KeysUnreadable
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.event_loop.driver import Driver
 from net.observe.telemetry import Logger
 from net.store.encrypted_disk import EncryptedDisk
@@ -31,7 +31,7 @@ class Rotation:
 
     disk: EncryptedDisk
     driver: Driver
-    port: ClientPort
+    port: MemberHandle
     log: Logger
     wake: Callable[[], None]
     in_thread: Callable[[Callable[[], Sequence[Key]]], Awaitable[Sequence[Key]]]
@@ -88,7 +88,10 @@ class Rotation:
         """Rotate journal and store; return the reason in case an old key is still needed."""
         full, path = "the disk has no room for a copy of the store", self.driver.store.path
         # A copy that fills the disk would stop writes, again at each attempt.
-        if self.driver.disk_full or self.disk.free_bytes(path) < self.driver.store.in_use_bytes():
+        if (
+            self.driver.space.is_full
+            or self.disk.free_bytes(path) < self.driver.store.in_use_bytes()
+        ):
             return full
         try:
             self.driver.journal.rotate()

@@ -14,7 +14,7 @@ import attrs
 
 from core.management.tables import Backup
 from core.model.operations import alarm_name
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.etcd.services import Services
 from net.event_loop.driver import Driver
 from net.event_loop.metric_updates import sizes_of
@@ -69,7 +69,7 @@ class HttpEndpoint:
         make_gateway: Callable[[InThread], Gateway] | None = None,
     ) -> None:
         """`make_gateway` is called at the first request to the gateway; None for no gateway."""
-        self.port: ClientPort
+        self.port: MemberHandle
         self.reactor: Reactor
         self.control: Control | None = None
         """Answers additional paths for members and for the owner of the directory."""
@@ -191,7 +191,7 @@ class HttpEndpoint:
             has_leader=bool(driver.engine.role.leader),
             is_learner=driver.node.membership.refuses_as_learner(driver.node.state),
             linearizable_error=linearizable_error,
-            has_room=not driver.disk_full,
+            has_room=not driver.space.is_full,
         )
         reply, results = health.answer(probe, facts)
         metrics = self._metrics
@@ -243,7 +243,7 @@ class HttpEndpoint:
         metrics.has_leader = int(bool(role.leader))
         metrics.is_leader = int(role.is_leader)
         metrics.is_learner = int(node.membership.is_learner(state))
-        metrics.disk_full = int(driver.disk_full)
+        metrics.disk_full = int(driver.space.is_full)
         metrics.disk_stalled = int(not driver.disk_delay.state.is_ready)
         metrics.proposals_committed = driver.engine.commit_index
         metrics.proposals_applied = state.applied_index

@@ -15,7 +15,7 @@ from attrs import evolve
 
 from core.cluster.conduct import Step
 from core.model.errors import NO_LEADER
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import Logger
 from net.peers.greeter import Greeter
 from net.peers.hello import Contact
@@ -68,7 +68,7 @@ class Departures:
     def __init__(
         self,
         greeter: Greeter,
-        port: ClientPort,
+        port: MemberHandle,
         stop: Callable[[], None],
         log: Logger,
         *,

@@ -1,12 +1,12 @@
 """Acts when free disk space runs low: k8s-dqlite's --low-available-storage-action.
 
 Rule: it acts before the disk is full; the reaction to a full disk needs no flag
-(`net/event_loop/full_disk.py`). Source: k8s-dqlite pkg/server/server.go (behaviour).
+(`net/event_loop/disk_space.py`). Source: k8s-dqlite pkg/server/server.go (behaviour).
 """
 
 from collections.abc import Callable
 
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import Logger
 from server.configuration.config import StorageWatch
 from server.process.recover import Directory
@@ -32,7 +32,7 @@ class LowStorage:
     def __init__(
         self,
         setting: StorageWatch,
-        port: ClientPort,
+        port: MemberHandle,
         stop: Callable[[], None],
         log: Logger,
         votes: Callable[[], bool] = lambda: True,

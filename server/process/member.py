@@ -6,30 +6,18 @@ the process with exit code 1, and the next start recovers. The system below the 
 """
 
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 
-from core.model.limits import shortest_lease_s
 from core.node import NodeConfig
 from net.disk import DiskLocked
 from net.encryption.keys import KeysUnreadable
-from net.etcd.auth import AuthService
-from net.etcd.cluster import Cluster
-from net.etcd.credentials import Credentials
-from net.etcd.encode import Encoder
-from net.etcd.maintenance import Maintenance
-from net.etcd.port import ClientPort
-from net.etcd.request_log import LoggedServices
-from net.etcd.services import Services
-from net.event_loop.driver import Driver
-from net.http2.limits import Http2Settings
+from net.etcd.member_handle import MemberHandle
 from net.journal import JournalDamaged, JournalFailed, JournalUnreadable
 from net.observe.metrics import Metrics, rpc_table
-from net.observe.slow_requests import SlowLog
-from net.observe.telemetry import DEBUG, Logger
+from net.observe.telemetry import Logger
 from net.store.encrypted_disk import EncryptedDisk
 from net.store.errors import StoreError
 from net.transport.boundary import Boundary
@@ -37,27 +25,20 @@ from net.transport.listen import ListenError
 from net.transport.reactor import Reactor
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
-from server.http.endpoint import HttpEndpoint
+from server.process.assembly import REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES, assemble
 from server.process.compactor import Compactor
 from server.process.damaged_start import DamagedStarts
 from server.process.departures import Departures, Restart, next_start
 from server.process.disk_space import has_room
-from server.process.identity import member_id
 from server.process.member_view import ControlServices
 from server.process.monitor import Monitor
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
 from server.process.verifier import Verifier
-from server.version import TRINE_BUILD
-
-if TYPE_CHECKING:
-    from net.gateway.exchange import InThread
-    from net.gateway.gateway import Gateway
 
 EXIT_OK = 0
 EXIT_FAILED = 1
-REQUEST_OVERHEAD_BYTES = 512 << 10
 RESERVE_RETRY_S = 10
 VOTERS = STAND_BYS = 3
 """The number of voters and of stand-bys that k8s-dqlite's clusters maintain."""
@@ -133,13 +114,7 @@ async def _run(
     except BaseException:
         sockets.close()
         raise
-    port, endpoint = _port(config, opened, metrics, log, ground, boundary)
-    reactor = Reactor(
-        sockets, port, log, now_ms=ground.now_ms, date=ground.date, boundary=port.boundary
-    )
-    port.flush = reactor.flush
-    port.start(sockets.wake)
-    endpoint.reactor = reactor
+    loop, port, endpoint, reactor = assemble(config, opened, sockets, log, ground, boundary)
     port.when_removed(lambda: reactor.stop(REMOVED_MS))
     departures = _departures(config, opened, port, reactor, log)
     attendance = ControlServices(opened, port, config, log, ground, wake=reactor.wake)
@@ -165,7 +140,7 @@ async def _run(
         for error in errors.exceptions:
             _report_io_error(error, log)
     finally:
-        port.close()
+        loop.close()
         reactor.close()
     # After an error write nothing more: the state in memory may be wrong.
     if code == EXIT_OK:
@@ -175,7 +150,7 @@ async def _run(
 
 
 def _departures(
-    config: Config, opened: Opened, port: ClientPort, reactor: Reactor, log: Logger
+    config: Config, opened: Opened, port: MemberHandle, reactor: Reactor, log: Logger
 ) -> Departures | None:
     if opened.greeter is None:
         return None
@@ -204,7 +179,7 @@ def _require_own(config: Config, opened: Opened) -> None:
         raise
 
 
-def _close(opened: Opened, port: ClientPort, log: Logger) -> int:
+def _close(opened: Opened, port: MemberHandle, log: Logger) -> int:
     """Write what is left, and close the files; return the exit code."""
     try:
         port.repair_store()
@@ -271,135 +246,6 @@ def _node_config(config: Config, ground: Platform) -> NodeConfig:
     )
 
 
-def _port(
-    config: Config,
-    opened: Opened,
-    metrics: Metrics,
-    log: Logger,
-    ground: Platform,
-    boundary: Boundary,
-) -> tuple[ClientPort, HttpEndpoint]:
-    driver = opened.driver
-    identity = opened.identity
-    encoder = Encoder(cluster_id=identity.cluster_id, member_id=identity.member_id)
-    # etcd's Cluster service fills every field of a header but the revision.
-    cluster = Cluster(
-        driver.node,
-        lambda: encoder.header(0),
-        lambda urls: member_id(urls, str(ground.bits(64))),
-        metrics,
-    )
-    maintenance = _maintenance(config, driver, cluster, encoder, log, ground, boundary)
-    make_services: Callable[..., Services] = Services
-    if log.enabled(DEBUG):
-        make_services = partial(LoggedServices, log, ground.now_us)
-    services = make_services(
-        metrics,
-        maintenance,
-        txn_ops_max=config.txn_ops_max,
-        watch_jitter_ms_max=config.watch_progress_ms // 10,
-        lease_ttl_s_min=shortest_lease_s(
-            election_ms=config.election_ms, heartbeat_ms=config.heartbeat_ms
-        ),
-        bits=ground.bits,
-        boundary=boundary,
-    )
-    endpoint = HttpEndpoint(
-        driver,
-        services,
-        metrics,
-        identity,
-        access=config.access,
-        make_gateway=partial(_gateway, config, services, ground) if config.has_gateway else None,
-    )
-    port = ClientPort(
-        driver,
-        services,
-        maintenance,
-        cluster,
-        encoder,
-        metrics,
-        settings=_http2_settings(config),
-        http=endpoint,
-        slow=SlowLog(log, metrics, config.slow_request_ms, config.slow_apply_ms),
-        helpers=ground.helpers,
-        now_us=ground.now_us,
-        peers=ground.peers(config, opened, maintenance, log),
-        date=ground.date,
-        password_helper=ground.password_helper,
-    )
-    endpoint.port = port
-    return port, endpoint
-
-
-def _gateway(
-    config: Config, services: Services, ground: Platform, in_thread: "InThread"
-) -> "Gateway":
-    """Import it at its first request: a member without such clients starts sooner."""
-    from net.gateway.gateway import Gateway
-
-    message_bytes_max = config.request_bytes_max + REQUEST_OVERHEAD_BYTES
-    return Gateway(
-        services,
-        message_bytes_max=message_bytes_max,
-        now_ms=ground.now_ms,
-        in_thread=in_thread,
-    )
-
-
-def _maintenance(
-    config: Config,
-    driver: Driver,
-    cluster: Cluster,
-    encoder: Encoder,
-    log: Logger,
-    ground: Platform,
-    boundary: Boundary,
-) -> Maintenance:
-    where, settings = ground.directory(config), config.authentication
-    signer = None
-    if settings.jwt is not None:
-        from net.etcd.jwt_tokens import JwtTokens  # Its libraries take 10 MiB.
-
-        signer = JwtTokens(settings.jwt)
-    credentials = Credentials(
-        driver.node,
-        log,
-        signer,
-        has_certificates=config.has_user_certificates,
-    )
-    auth = AuthService(
-        driver.node,
-        credentials,
-        encoder.answer,
-        log,
-        bits=ground.bits,
-        bcrypt_cost=settings.bcrypt_cost,
-        boundary=boundary,
-    )
-    return Maintenance(
-        driver,
-        cluster,
-        encoder,
-        log,
-        disk=where.disk,
-        directory=where.data,
-        vfs=where.vfs,
-        auth=auth,
-        build=TRINE_BUILD,
-    )
-
-
-def _http2_settings(config: Config) -> Http2Settings:
-    return Http2Settings(
-        streams_max=config.streams_max,
-        message_bytes_max=config.request_bytes_max + REQUEST_OVERHEAD_BYTES,
-        ping_interval_ms_min=config.keepalive_min_ms,
-        keepalive_interval_ms=config.keepalive_interval_ms,
-        keepalive_timeout_ms=config.keepalive_timeout_ms,
-    )
-
-
 async def _back_up(
     config: Config, opened: Opened, services: ControlServices, metrics: Metrics, log: Logger
 ) -> None:
@@ -416,9 +262,9 @@ async def _guard_reserve(opened: Opened, where: Directory, ground: Platform, log
     while True:
         is_whole = await ground.in_thread(opened.reserve.fill)
         # A member that never had space for a reserve resumes without one.
-        may_go_on = driver.disk_full and (is_whole or not driver.is_reserve_gone)
+        may_go_on = driver.space.is_full and (is_whole or not driver.space.is_reserve_gone)
         if may_go_on and await ground.in_thread(partial(has_room, where)):
-            driver.disk_full = False
+            driver.space.freed()
             if driver.node.refuses_puts:
                 log.info("the disk has free space again; to accept writes, clear the alarm: "
                          "etcdctl alarm disarm")  # fmt: skip

@@ -12,7 +12,7 @@ import trio
 
 from core.model.members import MemberRole
 from net.etcd.calls import Call
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import Logger
 from server.cluster.cluster_files import ClusterFiles
 from server.configuration.clustering import KnownMember
@@ -26,7 +26,7 @@ from server.process.recover import Opened
 class MemberView:
     """One running member, as `server.http.control.Member`."""
 
-    def __init__(self, opened: Opened, port: ClientPort) -> None:
+    def __init__(self, opened: Opened, port: MemberHandle) -> None:
         self._driver = opened.driver
         self._identity = opened.identity
         self._port = port
@@ -83,7 +83,7 @@ class ControlServices:
     def __init__(
         self,
         opened: Opened,
-        port: ClientPort,
+        port: MemberHandle,
         config: Config,
         log: Logger,
         ground: Platform,

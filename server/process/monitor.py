@@ -20,7 +20,6 @@ from server.doctor.history import SAMPLE_S
 from server.doctor.vitals import Instruments
 from server.http.endpoint import HttpEndpoint
 from server.process.blocked_threads import BlockedThreads
-from server.process.disk_reports import DiskReports
 from server.process.huge_pages import HugePages
 from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
@@ -62,7 +61,6 @@ class Monitor:
             self._storage = LowStorage(watch, endpoint.port, stop, log, self._votes)
         self._ticks = 0
         self._applied_index = 0
-        opened.driver.on_disk_state = DiskReports(log, where.journal).changed
         endpoint.measure_machine = self._measure
         nursery.start_soon(self._watch_threads)
         endpoint.status_pages = lambda request: self._doctor.answer(request)

@@ -1,6 +1,6 @@
 """The system below a member: disk, sockets, clocks, random numbers and threads, as one port.
 
-Rule: `server/process/member.py` composes the same parts on any ground; what differs between
+Rule: `server/process/member.py` composes the same parts on any platform; what differs between
 production and the simulator is passed here and nowhere else. `OsPlatform` is the operating system.
 """
 
@@ -22,7 +22,9 @@ from core.node import NodeConfig
 from net.disk import RealDisk, RealLock, keep_private
 from net.encryption.keys import Keyring
 from net.etcd.maintenance import Maintenance
-from net.etcd.port import ClientPort, Helpers, Peers
+from net.etcd.member_handle import MemberHandle
+from net.event_loop.ports import ConnectedPeers
+from net.event_loop.thread_host import Helpers
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT, Logger
 from net.transport.application import Codec
@@ -65,7 +67,7 @@ class Running:
     """The parts of a running member."""
 
     opened: Opened
-    port: ClientPort
+    port: MemberHandle
     reactor: Reactor
     make_monitor: Callable[[Callable[[], None]], Monitor] | None = None
     """Takes what stops the member. Only for a real machine."""
@@ -103,7 +105,7 @@ class Platform(Protocol):
 
     def peers(
         self, config: Config, opened: Opened, maintenance: Maintenance, log: Logger
-    ) -> Peers | None:
+    ) -> ConnectedPeers | None:
         """Return the connections to the other members; None for a single member."""
         ...
 
@@ -217,12 +219,12 @@ class OsPlatform:
         return open_member(
             self.directory(config), node, metrics, log,
             identity=identity, founders=founders, engine=engine, bits=self.bits,
-            successor=config.successor or 0,
+            successor=config.successor or 0, clock_us=self.now_us,
         )  # fmt: skip
 
     def peers(
         self, config: Config, opened: Opened, maintenance: Maintenance, log: Logger
-    ) -> Peers | None:
+    ) -> ConnectedPeers | None:
         """Return the connections to the other members; None for a single member."""
         if not has_company(config):
             return None

@@ -17,7 +17,7 @@ from typing import Final
 
 import trio
 
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.event_loop.driver import Driver
 from net.observe.telemetry import Logger
 from server.process.systemd import ServiceManager
@@ -35,7 +35,7 @@ class Readiness:
     def __init__(
         self,
         driver: Driver,
-        port: ClientPort,
+        port: MemberHandle,
         log: Logger,
         manager: ServiceManager,
         *,

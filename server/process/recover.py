@@ -13,10 +13,10 @@ INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied ind
 import gc
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing
+from functools import partial
 
 from attrs import evolve, field, frozen
 
-from core.events.inputs import Committed
 from core.model.ids import Index, Term
 from core.model.incremental import Steps
 from core.model.members import Member, configuration
@@ -26,9 +26,9 @@ from core.node import Node, NodeConfig
 from net.backup.facts import facts_in, facts_of as facts_of
 from net.disk import Disk, DiskFull, Lock
 from net.encryption.keys import Keyring
+from net.event_loop.disk_space import DiskHooks
 from net.event_loop.driver import DEFAULT_PACE, Driver
 from net.event_loop.founding import found, from_pack
-from net.event_loop.proposals import decode_entry
 from net.event_loop.store_buffer import Pace
 from net.journal import SEGMENT_BYTES, Journal, Recovered, Reserve, SnapshotMark
 from net.journal.reserve import RESERVE_BYTES
@@ -68,6 +68,7 @@ from server.encryption.directory import (
     encrypt_store,
     mark_encrypted,
 )
+from server.process.disk_reports import DiskReports
 from server.process.heap_pages import STORE_BYTES_MIN, fetched_ahead
 from server.process.identity import cluster_id
 from server.process.incarnation import began_alone, configured_for, founding_index, identify
@@ -145,6 +146,7 @@ def open_member(
     engine: Engine | None = None,
     bits: Callable[[int], int] | None = None,
     successor: int = 0,
+    clock_us: Callable[[], int] = int,
 ) -> Opened:
     """Open, verify, replay. Raises RefusedToStartError, and the errors of disk, journal and store.
 
@@ -170,6 +172,7 @@ def open_member(
             engine=engine,
             bits=bits,
             successor=successor,
+            clock_us=clock_us,
         )
 
     gc.disable()
@@ -183,7 +186,7 @@ def open_member(
             log.error("the disk is full: deleted the reserve file to be able to start; free disk "
                       "space", freed_bytes=freed)  # fmt: skip
         opened = open_once()
-        opened.driver.disk_full = True
+        opened.driver.space.started_on_reserve()
         return opened
     finally:
         gc.freeze()
@@ -201,6 +204,7 @@ def _open_member(
     engine: Engine | None,
     bits: Callable[[int], int] | None,
     successor: int,
+    clock_us: Callable[[], int],
 ) -> Opened:
     disk = plain_of(where.disk)
     with ExitStack() as undo:
@@ -215,24 +219,22 @@ def _open_member(
             log.warn("removed an unfinished, unacknowledged write", torn_bytes=found.torn_bytes)
         store = _open_store(where, found, identity, log)
         undo.callback(store.close)
-        if store.sealed_pages:
-            log.warn(
-                "another program closed the store last; added the page checksums that it left out",
-                pages=store.sealed_pages,
-            )
         incarnation = acquaintances = None
         if bits is not None:
             acquaintances = KnownMembers(disk, where.data)
             undo.callback(acquaintances.close)
             incarnation = identify(journal, store, bits, acquaintances, successor)
-        _join(journal, store)
+        _check_journal_covers_store(journal, store)
         is_alone = began_alone(store, founders)
         _found(journal, store, _founders(store, founders))
         if incarnation is not None:
             founded = founding_index(journal)
             incarnation = evolve(incarnation, founding_index=founded, began_alone=is_alone)
             config = configured_for(config, incarnation)
-        driver = _driver(where, config, metrics, journal, found, store, engine)
+        reserve = _reserve(where)
+        hooks = _disk_hooks(where, reserve, log)
+        make = partial(Driver, metrics=metrics, pace=where.pace, clock_us=clock_us, hooks=hooks)
+        driver = _driver(where, config, journal, found, store, engine, make)
         greeter = None
         if incarnation is not None and acquaintances is not None:
             greeter = Greeter(
@@ -243,9 +245,6 @@ def _open_member(
                 stored_lineage=lambda: noted_id(driver.store.meta, LINEAGE_NOTE),
                 consent=Consent(disk, where.home or where.data),
             )
-        reserve = _reserve(where)
-        driver.on_disk_full = lambda: _tell_full(reserve, log)
-        driver.on_standing_aside = lambda: _tell_standing_aside(where, log)
         log_recovered = _catch_up(driver, journal, log)
         undo.pop_all()
     identity = Identity(store.meta.cluster_id, store.meta.member_id)
@@ -271,9 +270,8 @@ def _catch_up(driver: Driver, journal: Journal, log: Logger) -> Callable[[], Non
             replayed_packs=min(state.applied_index, last) - stored,
         )
 
-    if isinstance(driver.engine, LocalEngine):
-        _replay(driver, journal)
-    elif last > stored:
+    driver.apply_committed()
+    if last > driver.node.state.applied_index:
         log.info(
             "loaded the store; the journal's newer entries are applied once there is a leader",
             applied_index=stored,
@@ -287,11 +285,11 @@ def _catch_up(driver: Driver, journal: Journal, log: Logger) -> Callable[[], Non
 def _driver(
     where: Directory,
     config: NodeConfig,
-    metrics: Metrics,
     journal: Journal,
     found: Recovered,
     store: Store,
     make_engine: Engine | None,
+    make_driver: Callable[[Node, raft.Replicator, Journal, Store], Driver],
 ) -> Driver:
     """Load the store, and create the driver."""
     state, dead = _load(store)
@@ -309,7 +307,7 @@ def _driver(
     engine: raft.Replicator = LocalEngine(member_id, bounds)
     if make_engine is not None:
         engine = make_engine(member_id, bounds, journal)
-    driver = Driver(node, engine, journal, store, metrics, where.pace)
+    driver = make_driver(node, engine, journal, store)
     if dead:
         driver.buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=0)
     return driver
@@ -320,7 +318,15 @@ def _reserve(where: Directory) -> Reserve:
     return Reserve(plain_of(where.disk), path, size_bytes=where.reserve_bytes)
 
 
-def _tell_full(reserve: Reserve, log: Logger) -> None:
+def _disk_hooks(where: Directory, reserve: Reserve, log: Logger) -> DiskHooks:
+    return DiskHooks(
+        partial(_release_reserve, reserve, log),
+        partial(_log_unneeded, where, log),
+        DiskReports(log, where.journal).changed,
+    )
+
+
+def _release_reserve(reserve: Reserve, log: Logger) -> None:
     log.error(
         "the disk is full: writes are refused until you free disk space; deleted the reserve file "
         "so that deletes, compaction and defragmentation still work",
@@ -328,7 +334,7 @@ def _tell_full(reserve: Reserve, log: Logger) -> None:
     )
 
 
-def _tell_standing_aside(where: Directory, log: Logger) -> None:
+def _log_unneeded(where: Directory, log: Logger) -> None:
     log.error(
         "the disk is full: this member acknowledges no writes and does not lead; the other members "
         "continue without it. Free disk space, and it resumes by itself",
@@ -387,9 +393,15 @@ def _open_store(where: Directory, found: Recovered, identity: Identity, log: Log
         return Store.create(where.disk, where.data, identity=identity, vfs=where.vfs)
     if isinstance(where.disk, EncryptedDisk):
         encrypt_store(where.disk, where.data, generation, state_faults, log)
-    return Store.open(
+    store = Store.open(
         where.disk, where.data, generation=generation, vfs=where.vfs, state=state_faults
     )
+    if store.sealed_pages:
+        log.warn(
+            "another program closed the store last; added the page checksums that it left out",
+            pages=store.sealed_pages,
+        )
+    return store
 
 
 def _is_unmade(where: Directory, found: Recovered) -> bool:
@@ -405,7 +417,7 @@ def _is_unmade(where: Directory, found: Recovered) -> bool:
     return was_begun and not Store.is_created(where.disk, where.data, vfs=vfs)
 
 
-def _join(journal: Journal, store: Store) -> None:
+def _check_journal_covers_store(journal: Journal, store: Store) -> None:
     """Check that the journal continues where the store ends. Raises RefusedToStartError."""
     index, term = store.applied
     is_restored = store.meta.notes.get(JOURNAL_NOTE) == JOURNAL_BEGINS
@@ -543,11 +555,3 @@ def _bounds(journal: Journal, found: Recovered, state: State) -> raft.LogBounds:
         state.applied_index,
         configuration(state.members),
     )
-
-
-def _replay(driver: Driver, journal: Journal) -> None:
-    """Apply the packs after the store's index: a single member has committed its whole journal."""
-    first, last = driver.node.state.applied_index + 1, journal.last_index
-    for index, term, payload in journal.read(Index(first), last):
-        commands = decode_entry(raft.Entry(index, term, payload))
-        driver.replay(Committed(index, term, commands))

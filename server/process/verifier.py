@@ -12,7 +12,7 @@ import trio
 from attrs import define
 
 from core.mvcc.loading import BrokenStateError
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.event_loop.driver import Driver
 from net.integrity.journal_pass import journal_pass, journal_repair
 from net.integrity.store_pass import store_pass
@@ -36,7 +36,7 @@ class Verifier:
     """The task that verifies the files of one member."""
 
     driver: Driver
-    port: ClientPort
+    port: MemberHandle
     log: Logger
     wake: Callable[[], None]
 

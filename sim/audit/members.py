@@ -204,7 +204,7 @@ class Audit:
             "slicing": node.has_work(),
             "leases": node.state.leases,
             "alarm": node.state.alarms,
-            "full": driver.disk_full,
+            "full": driver.space.is_full,
         }
         name = " ".join((event, *(name for name, is_so in traits.items() if is_so)))
         self.states.setdefault(name, self._truth.world.now_us // 1000)

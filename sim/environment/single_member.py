@@ -1,12 +1,10 @@
-"""One member in a simulated world: the shipped driver, recovery, journal and store on a `SimDisk`.
+"""One member in a simulated world: the shipped loop, recovery, journal and store on a `SimDisk`.
 
-It takes the place of reactor, threads and sockets. Requests enter as inputs. The jobs of helper
-threads are queued, and each is run whole in a later turn, chosen at random. The caller advances the
-time. An object is one life of the member: after `crash` or `stop` a new one starts on the remaining
-disk.
+Requests enter as inputs. Chance decides before which turn a sync or a job ends, and whether a lone
+batch is synced inline. The caller advances the time. An object is one life of the member: after
+`crash` or `stop` a new one starts on the remaining disk.
 """
 
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from random import Random
@@ -19,12 +17,12 @@ from core.events.inputs import CommandReceived, QueryReceived
 from core.model.errors import Failure
 from core.model.operations import Command, Query
 from core.node import NodeConfig
-from net.disk import DiskFull
 from net.etcd.calls import StreamCall
 from net.etcd.cluster import Cluster
 from net.etcd.encode import Encoder
 from net.etcd.maintenance import Maintenance
-from net.event_loop.driver import DEFAULT_PACE, Driver, DriverInput, Io, Job, JobDone, Synced
+from net.event_loop.driver import DEFAULT_PACE, Driver
+from net.event_loop.driver_io import DriverInput, Io, Job
 from net.event_loop.store_buffer import Pace
 from net.observe.metrics import Metrics, RpcMetrics
 from net.observe.telemetry import Logger
@@ -33,6 +31,7 @@ from net.raft.replicator import Replicator
 from net.store.batch import Identity
 from server.process.recover import Directory, Opened, open_member
 from sim.environment.disk import PowerLost, SimDisk
+from sim.environment.manual_loop import ManualLoop
 from sim.environment.platter import Survival
 from sim.environment.vfs import SimVfs
 
@@ -54,6 +53,8 @@ class Shape:
     sync_delay: float = 0.3
     """Probability that a requested sync is not complete by the next turn."""
     job_delay: float = 0.5
+    inline_sync: float = field(default=0.0, kw_only=True)
+    """Probability that a lone batch is synced within its turn."""
 
 
 @define
@@ -174,9 +175,8 @@ class SimMember:
         self._logger = logger
         self._shape = shape
         self._vfs = SimVfs(f"member-{id(self):x}", disk, chance)
-        self._inputs: list[DriverInput] = []
-        self._sync = 0
-        self._jobs: deque[tuple[Job, Callable[[object], None]]] = deque()
+        self._maintenance: Maintenance
+        self._loop: ManualLoop
 
     @property
     def driver(self) -> Driver:
@@ -224,19 +224,23 @@ class SimMember:
             directory=DATA,
             vfs=self._vfs.vfs_name,
         )
+        self._loop = ManualLoop(driver, maintenance=self._maintenance, is_quick=self._is_quick)
         self.tend_reserve()
+
+    def _is_quick(self) -> bool:
+        return bool(self._shape.inline_sync) and self._chance.random() < self._shape.inline_sync
 
     def offer(self, token: object, command: Command) -> None:
         """Deliver a client's command in the next turn."""
-        self._inputs.append(CommandReceived(token, command, 100))
+        self.give(CommandReceived(token, command, 100))
 
     def ask(self, token: object, query: Query) -> None:
         """Deliver a client's query in the next turn."""
-        self._inputs.append(QueryReceived(token, query))
+        self.give(QueryReceived(token, query))
 
     def give(self, given: DriverInput) -> None:
         """Deliver any other input in the next turn."""
-        self._inputs.append(given)
+        self._loop.inbox.inputs.append(given)
 
     def maintain(self, method: str) -> Errand:
         """Begin Defragment or Snapshot. The returned object gets the responses and the outcome."""
@@ -251,18 +255,19 @@ class SimMember:
 
         def done(held: object) -> None:
             if held:
-                opened.driver.disk_full = False
+                opened.driver.space.freed()
 
-        self._jobs.append((Job("reserve", opened.reserve.fill), done))
+        self._maintenance.submit(Job("reserve", opened.reserve.fill), done)
 
     @property
     def is_idle(self) -> bool:
         """Whether no request, sync or job is open."""
-        driver = self.driver
+        driver, host, inbox = self.driver, self._loop.host, self._loop.inbox
         return not (
-            self._inputs
-            or self._sync
-            or self._jobs
+            inbox.inputs
+            or inbox.jobs
+            or host.sync
+            or host.jobs
             or self._maintenance.is_defragmenting
             or self._maintenance.is_sending
             or driver.node.has_work()
@@ -274,31 +279,17 @@ class SimMember:
         """Take one turn. Complete a pending sync and one job, if chance allows it."""
         self.now_ms += advance_ms + self.disk.delay_ms
         self.disk.delay_ms = 0
-        inputs: list[DriverInput] = []
-        if self._sync and self._chance.random() >= self._shape.sync_delay:
-            reached, self._sync = self._sync, 0
-            self.driver.journal.sync()
-            inputs.append(Synced(reached))
-        if self._jobs and self._chance.random() >= self._shape.job_delay:
-            job, then = self._jobs.popleft()
-            then(_result(job))
-        inputs += self._inputs
-        self._inputs = []
-        io = self.driver.turn(self.now_ms, inputs)
-        self._sync = io.sync or self._sync
-        for job in io.jobs:
-            self._jobs.append((job, self._driver_job(job)))
-        self._jobs += self._maintenance.jobs
-        self._maintenance.jobs = []
-        self._maintenance.pump(self.now_ms)
-        return io
+        host = self._loop.host
+        if host.sync and self._chance.random() >= self._shape.sync_delay:
+            host.finish_sync()
+        if host.jobs and self._chance.random() >= self._shape.job_delay:
+            host.finish_job()
+        return self._loop.turn(self.now_ms)
 
     def stop(self) -> None:
         """Shut down in an orderly way, as after SIGTERM."""
         assert self.opened is not None, "the member does not run"
-        self._maintenance.close()
-        if self._sync:
-            self.driver.journal.sync()
+        self._loop.close()
         self.opened.close()
         self.opened = None
         self._vfs.unregister()
@@ -313,14 +304,3 @@ class SimMember:
             self.opened = None
         self._vfs.unregister()
         return self.disk.restart(survival)
-
-    def _driver_job(self, job: Job) -> Callable[[object], None]:
-        return lambda result: self._inputs.append(JobDone(job.kind, result))
-
-
-def _result(job: Job) -> object:
-    """Run a job as the client port does: a full disk is a result, any other error is raised."""
-    try:
-        return job.run()
-    except DiskFull as full:
-        return full

@@ -33,6 +33,7 @@ _SIMPLER: Final[Mapping[str, tuple[object, ...]]] = {
     "segment_bytes": (16_384,),
     "quota_bytes": (1 << 40,),
     "slices": (0,),
+    "inline_percent": (0, 100),
     "tick_ms": (100,),
 }
 """Simpler values of options, the simplest first. Only those before the current value are tried.

@@ -36,6 +36,7 @@ _EXTRAS: Final = {"streams": 0.3, "regrant": 0.25, "edges": 0.3, "quota": 0.08, 
 _COPIES: Final = 0.25
 """Share of tier 2's plans with the extra "copies". Tier 1 has no files to copy."""
 _SLICES: Final = (0, 0, 0, 2, 3, 8)
+_INLINE_PERCENT: Final = (0, 50, 50, 100)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
 _TURNS: Final = (
     "lossy_links", "majority_lost", "growth", "failed_starts", "old_only_voter", "hanging_disk",
@@ -100,6 +101,8 @@ def with_extras(seed: int, given: Mapping[str, Json], *, tier: int = 1) -> dict[
             drawn.update(members=chance.choice((3, 3, 4, 5)), spares=chance.choice((0, 2, 2)))
         else:
             extras.remove("elections")
+    if tier == 1:
+        drawn["inline_percent"] = chance.choice(_INLINE_PERCENT)
     if tier == 2 and "faults" not in given and chance.random() < _COPIES:
         extras.append("copies")
     return {**drawn, **given}

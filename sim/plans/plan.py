@@ -77,6 +77,8 @@ class Options:
     """Growth of the log after which members cut it, which is then checked; 0: as shipped."""
     slices: int = field(default=0, kw_only=True)
     """Keys, rows or revisions in a slice of long work (`sim.runs.slices`); 0: as shipped."""
+    inline_percent: int = field(default=0, kw_only=True)
+    """Tier 1: odds that a lone batch is synced inline, and that output leaves within its turn."""
     operations: int = 300
     """Number of items for clients."""
     think_ms: int = 40

@@ -68,15 +68,15 @@ def _losses(*times_ms: int, survival: str = "none") -> tuple[Item, ...]:
 )
 def answers_before_sync() -> Generator[None]:
     """Written entries count as durable, so answers do not wait for fdatasync."""
-    persist = Driver.append_batch
+    persist = Driver.persist_all
 
-    def hasty(self: Driver, given: raft.Persist, refused: int) -> bool:
-        is_written = persist(self, given, refused)
-        if is_written and given.sequence:
-            self._raft_inputs.append(raft.Persisted(given.sequence))
-        return is_written
+    def hasty(self: Driver, writes: Sequence[raft.Persist]) -> int:
+        refused = persist(self, writes)
+        if not refused:
+            self._raft_inputs += [raft.Persisted(each.sequence) for each in writes if each.sequence]
+        return refused
 
-    with swapped(Driver, "append_batch", hasty):
+    with swapped(Driver, "persist_all", hasty):
         yield
 
 
@@ -245,11 +245,11 @@ def finished_segments_are_not_synced() -> Generator[None]:
 )
 def full_disk_half_applies() -> Generator[None]:
     """A member whose disk was full applies only the first half of each pack."""
-    turn, commit = Driver.turn, Node.on_committed
+    turn, commit = Driver.begin_turn, Node.on_committed
 
     def noting(self: Driver, now_ms: int, inputs: Sequence[DriverInput]) -> Io:
         io = turn(self, now_ms, inputs)
-        vars(self.node)["was_full"] = self.disk_full or vars(self.node).get("was_full")
+        vars(self.node)["was_full"] = self.space.is_full or vars(self.node).get("was_full")
         return io
 
     def halved(self: Node, given: Committed) -> None:
@@ -261,7 +261,7 @@ def full_disk_half_applies() -> Generator[None]:
 
     # The disk is so slow that commands gather in packs.
     slow = swapped(cluster, "SYNC_US", 40_000)
-    with slow, swapped(Driver, "turn", noting), swapped(Node, "on_committed", halved):
+    with slow, swapped(Driver, "begin_turn", noting), swapped(Node, "on_committed", halved):
         yield
 
 
@@ -324,13 +324,13 @@ def one_full_disk_refuses_all_writes() -> Generator[None]:
 )
 def journal_is_cut_beyond_the_checkpoint() -> Generator[None]:
     """When a checkpoint ends, the journal also drops what the store got while it ran."""
-    turn = Driver.turn
+    turn = Driver.begin_turn
 
     def hasty(self: Driver, now_ms: int, inputs: Sequence[DriverInput]) -> Io:
         applied = self.store.applied[0]
         return turn(self, now_ms, [_later(given, applied) for given in inputs])
 
-    with swapped(Driver, "turn", hasty):
+    with swapped(Driver, "begin_turn", hasty):
         yield
 
 

@@ -16,7 +16,7 @@ from core.model.operations import Command, Put
 from core.model.records import Version
 from core.mvcc import writes
 from core.requests import pending_proposals
-from net.etcd import port
+from net.etcd import client_port
 from net.etcd.encode import Encoder
 from net.event_loop import proposals
 from net.native.twins import chosen
@@ -108,7 +108,7 @@ def native_answers_lack_their_last_key() -> Generator[None]:
     ) -> object:
         return send(map(cut, replies), encoder, slow_ms)
 
-    with _around(port, "send_answers", wrong):
+    with _around(client_port, "send_answers", wrong):
         yield
 
 
@@ -127,5 +127,5 @@ def native_sends_events_twice() -> Generator[None]:
     ) -> object:
         return send(map(doubled, notices), encoder, bytes_max)
 
-    with _around(port, "send_events", wrong):
+    with _around(client_port, "send_events", wrong):
         yield

@@ -126,7 +126,9 @@ def snapshots_flush_into_the_replaced_store() -> Generator[None]:
     flush = Driver.flush_now
 
     def regardless(self: Driver, now_ms: int) -> bool:
-        return flush(self, now_ms) or (not self.disk_full and self.buffer.flush(self.store, now_ms))
+        return flush(self, now_ms) or (
+            not self.space.is_full and self.buffer.flush(self.store, now_ms)
+        )
 
     with swapped(Driver, "flush_now", regardless):
         yield

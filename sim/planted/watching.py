@@ -3,7 +3,7 @@
 # Planted bugs use internals of the product.
 # pyright: reportPrivateUsage=false
 
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable
 
 from core.events.watch_types import (
     Change,
@@ -21,7 +21,6 @@ from core.mvcc.state import State
 from core.watch import hub as watches
 from core.watch.hub import WatchHub
 from net.event_loop.driver import Driver
-from net.event_loop.driver_io import DriverInput, Io
 from sim.environment.swapping import swapped
 from sim.histories.ops import Compact, Delete, Put, Txn
 from sim.plans.plan import Item, Plan
@@ -88,7 +87,7 @@ def watch_resumes_too_early() -> Generator[None]:
 )
 def live_events_before_catch_up() -> Generator[None]:
     """An unsynced watcher gets new events before the old ones that it still lacks."""
-    publish, turn = WatchHub.publish, Driver.turn
+    publish, end_turn = WatchHub.publish, Driver.end_turn
 
     def impatient(self: WatchHub, state: State, changes: Iterable[Version]) -> None:
         changes = tuple(changes)
@@ -99,14 +98,13 @@ def live_events_before_catch_up() -> Generator[None]:
                 ready = [w for w in group.unsynced if not w.stream.blocked]
                 self.send_events(ready, [change], state.revision)
 
-    def unhurried(self: Driver, now_ms: int, inputs: Sequence[DriverInput]) -> Io:
-        io = turn(self, now_ms, inputs)
-        io.busy = bool(self._raft_inputs)
-        return io
+    def unhurried(self: Driver, now_ms: int) -> None:
+        end_turn(self, now_ms)
+        self._io.busy = bool(self._raft_inputs)
 
     # With such short slices, and turns only after an input, new events arrive during the catch-up.
     slices = swapped(watches, "WATCH_SLICE_REVISIONS", 2)
-    turns = swapped(Driver, "turn", unhurried)
+    turns = swapped(Driver, "end_turn", unhurried)
     with slices, turns, swapped(WatchHub, "publish", impatient):
         yield
 

@@ -13,7 +13,7 @@ from core.lease import lessor, listing as lease_listing
 from core.mvcc import changelog, compaction, hashing, listing, loading, ranges, streaming
 from core.requests import long_reads, pacing
 from core.watch import hub, range_map
-from net.etcd import port
+from net.etcd import client_port
 from net.event_loop import proposals
 from net.journal import reading
 from net.peers import stream
@@ -63,6 +63,6 @@ def _limits(size: int) -> Iterator[tuple[object, str, object]]:
     yield progress, "WINDOW_MESSAGES", 4 * size
     yield reading, "_WINDOW_BYTES", 256 * size
     yield stream, "CHUNK_BYTES", 8_000 * size
-    yield port, "NOTICES_PER_TURN", size
-    yield port, "INPUTS_PER_TURN", size
-    yield port, "STREAM_BYTES_HIGH", 1_000 * size
+    yield client_port, "NOTICES_PER_TURN", size
+    yield client_port, "INPUTS_PER_TURN", size
+    yield client_port, "STREAM_BYTES_HIGH", 1_000 * size

@@ -1,7 +1,7 @@
 """A machine's disk in tier 1: its journal and stores between two lives, and its faults.
 
 A start reads what recovery would read: the store that the journal names, and the log after it. The
-faults of syncs and of disk space are set here; `sim.tier_1.member` applies them.
+faults of syncs and of disk space are set here; `sim.tier_1.host` applies them.
 """
 
 from collections.abc import Sequence
@@ -47,6 +47,8 @@ class MachineDisk:
     """The kind of disk operation that fails next."""
     is_full: bool = False
     is_lying: bool = False
+    is_hanging: bool = field(default=False, kw_only=True)
+    """Whether no sync and no job ends."""
     journal: JournalModel = field(init=False)
     store: StoreModel = field(init=False)
 

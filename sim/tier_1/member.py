@@ -1,8 +1,8 @@
-"""A machine of tier 1, which runs the shipped driver and core in one life after another.
+"""A machine of tier 1, which runs the shipped member loop in one life after another.
 
-It takes the place of reactor, threads and sockets. Requests enter through the shipped services, as
-etcd's messages. Syncs and jobs take time, and complete as a whole. When a life ends, its
-connections are closed first, and nothing that it had under way reaches the next one.
+With `sim.tier_1.host` it takes the place of reactor, threads and sockets. Requests enter through
+the shipped services, as etcd's messages. When a life ends, its connections are closed first, and
+nothing that it had under way reaches the next one.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,10 +33,10 @@ from core.model.errors import NO_LEADER
 from core.model.operations import LeaseKeepAlive
 from core.model.tuples import new
 from core.node import Node
-from net.disk import DiskFull
 from net.etcd.calls import Call
 from net.etcd.credentials import Credentials, signed
 from net.etcd.services import Services
+from net.event_loop.disk_space import DiskHooks
 from net.event_loop.driver import Driver
 from net.event_loop.driver_io import (
     DriverInput,
@@ -48,9 +48,9 @@ from net.event_loop.driver_io import (
     PeerUp,
     SnapshotArrived,
     SnapshotGone,
-    Synced,
 )
-from net.event_loop.proposals import decode_entry
+from net.event_loop.inbox import Inbox
+from net.event_loop.member_loop import MemberLoop
 from net.event_loop.store_buffer import Pace
 from net.faultpoint import faultpoint
 from net.journal import Journal
@@ -59,7 +59,6 @@ from net.observe.telemetry import SILENT
 from net.peers.greeter import Greeter
 from net.peers.hello import SNAPSHOT as SNAPSHOT_CHANNEL, Contact
 from net.raft import replicator as raft
-from net.raft.local import LocalEngine
 from net.store.store import Store
 from net.transport.listen import PeerInfo
 from server.process.peering import LogRoster
@@ -81,6 +80,7 @@ from sim.histories.ops import Admin, Auth, KeepAlive, Unknown
 from sim.plans.plan import Options
 from sim.tier_1.clients import Asking, Watching
 from sim.tier_1.disk import MachineDisk, StagedRows
+from sim.tier_1.host import ModelHost, Output
 from sim.tier_1.links import Links1, contacts_of
 from sim.tier_1.models import DiskError, EndedError, Rows
 from sim.tier_1.papers import greeter_of
@@ -129,6 +129,7 @@ class Member:
         self.chance = world.chance(f"member/{number}")
         self._client_chance = world.chance(f"client-net/{number}")
         self._job_chance = world.chance(f"jobs/{number}")
+        self._coin = world.chance(f"inline/{number}") if options.inline_percent else None
         self.disk = MachineDisk()
         self._kind_of = kind_of(options)
         self.clock = MemberClock(world)
@@ -151,11 +152,12 @@ class Member:
         self._told_by: Sequence[Contact] = ()
         """The members that told it to join again."""
         self._has_power = True
-        self._hung: list[Callable[[], None]] | None = None
-        """While the disk does not answer: the syncs and jobs that wait for it."""
+        self._hung: list[Callable[[], None]] = []
+        """The syncs and jobs that wait for a disk that does not answer."""
         self._services: Services
         self._credentials: Credentials
-        self._inbox: list[DriverInput] = []
+        self._inbox = Inbox()
+        self._loop: MemberLoop
         self._alarm = Alarm(world, self._turn)
         self._asked: dict[Asking, None] = {}
         self._streams: dict[WatchStream, Watching] = {}
@@ -179,24 +181,18 @@ class Member:
             disk.papers.begin(self.world.chance(f"directory/{self.number}").getrandbits)
             config = evolve(config, incarnation=disk.papers.number)
         node = Node(state, config)
-        engine = self._engine()
+        self._inbox = Inbox()
         self.driver = Driver(
             node,
-            engine,
+            self._engine(),
             cast(Journal, disk.journal),  # It has the methods that the driver uses.
             cast(Store, disk.store),  # It has the methods that the driver uses.
             self._metrics,
-            Pace(
-                apply_commands=options.apply_commands,
-                flush_rows=options.slices or 64,
-                erase_rows=options.slices or Pace().erase_rows,
-                flush_delay_ms=300,
-                checkpoint_bytes=options.snapshot_entries or NEVER_US,
-                truncate_bytes=NEVER_US,
-                log_bytes=options.log_bytes or Pace().log_bytes,
-                idle_ms=IDLE_MS,
-            ),
+            _pace(options),
+            hooks=DiskHooks(release_reserve=disk.journal.give_up_reserve),
         )
+        output = Output(self)
+        self._loop = MemberLoop(self.driver, ModelHost(self, output), self._inbox, output, output)
         if dead:
             self.driver.buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=0)
         if options.is_raft:
@@ -204,17 +200,15 @@ class Member:
             self.greeter.give = self.give
             self.greeter.when_forgotten = partial(self._begin_again, self.life)
         self.driver.proposals.verify = True
-        self.driver.on_disk_full = disk.journal.give_up_reserve
         self._services = Services(
-            self.driver.metrics, NoAdministration(), txn_ops_max=128, watch_jitter_ms_max=0
-        )
+            self.driver.metrics, NoAdministration(),
+            txn_ops_max=128, watch_jitter_ms_max=0, inbox=self._inbox,
+        )  # fmt: skip
         if options.is_raft:
             self.greeter.when_changed = self._follow_greeter
         self._credentials = Credentials(node, SILENT, has_certificates=True)
         self._observe(node)
-        if isinstance(engine, LocalEngine):
-            self._replay()
-        self._inbox = []
+        self.driver.apply_committed()
         self._alarm.stop()
         self.world.note(START, self.number, self.life, node.state.applied_index)
         self.surroundings.began(self.number, self.driver)
@@ -236,7 +230,7 @@ class Member:
             self.greeter,
             arrivals=_Arrivals(self),
             bits=self.world.chance(f"mesh/{self.number}").getrandbits,
-            wake=self._rouse,
+            wake=self.rouse,
         )
 
     def crash(self, survival: Survival, how: str) -> None:
@@ -257,7 +251,7 @@ class Member:
             watching.lose("the connection was lost")
         self._asked.clear()
         self._streams.clear()
-        self._inbox.clear()
+        self._inbox.inputs.clear()
         self.disk.crash(survival, self.chance)
 
     def _follow_greeter(self) -> None:
@@ -295,12 +289,6 @@ class Member:
             lossy=self.options.datagrams,
             stored=self.disk.journal,
         )
-
-    def _replay(self) -> None:
-        """Apply the whole journal: a single member has committed everything in it."""
-        for entry in list(self.disk.log.entries):
-            if entry.index > self.driver.node.state.applied_index:
-                self.driver.replay(Committed(entry.index, entry.term, decode_entry(entry)))
 
     def _observe(self, node: Node) -> None:
         """Report proposed commands and applied packs to the cluster."""
@@ -342,10 +330,11 @@ class Member:
 
     def give(self, given: DriverInput) -> None:
         """Process an input in the next turn."""
-        self._inbox.append(given)
-        self._rouse()
+        self._inbox.inputs.append(given)
+        self.rouse()
 
-    def _rouse(self) -> None:
+    def rouse(self) -> None:
+        """Take a turn once the inputs of `TURN_US` have gathered."""
         due_us = self.world.now_us + self._turn_us
         if due_us < self._alarm.due_us:
             self._alarm.set(due_us)
@@ -380,10 +369,8 @@ class Member:
         if links is not None:
             links.receive(mono_us // 1000)
             alarm.stop()  # This turn takes what has arrived.
-        inputs, self._inbox = self._inbox, []
-        io = self.driver.turn(mono_us // 1000, inputs)
-        self._carry_out(io)
-        due_ms = io.next_deadline_ms
+        due_ms = self._loop.turn(mono_us // 1000)
+        self._note()
         if links is not None:
             if self.driver.engine.is_contradicted:
                 links.mesh.contradicted()
@@ -392,13 +379,14 @@ class Member:
             links.flush()
             due_ms = min(due_ms, links.due_ms)
         left_us = due_ms * 1000 - mono_us
-        if io.busy:
+        if left_us <= 0:
             self._wake(self._turn_us)
         elif (due_us := self.clock.world_after_us(left_us)) < alarm.due_us:
             soonest_us = self.world.now_us + self._turn_us
             alarm.set(due_us if due_us > soonest_us else soonest_us)
 
-    def _carry_out(self, io: Io) -> None:
+    def carry_out(self, io: Io) -> None:
+        """Let answers, watch events, ends of streams and messages leave the machine."""
         if io.replies:
             self._answer(io.replies)
         for notice in io.notices:
@@ -412,13 +400,6 @@ class Member:
                 self.world.mark("stream ended without a leader")
         if io.sends:
             self._send(io.sends)
-        for peer, index in io.snapshots:
-            self._send_snapshot(peer, index)
-        if io.sync:
-            self._sync(io.sync)
-        for job in io.jobs:
-            self._start_job(job.kind, job.run)
-        self._note()
 
     def _answer(self, replies: Sequence[Reply]) -> None:
         faultpoint("answer.before")
@@ -461,33 +442,21 @@ class Member:
             self._shown = shown
             self.world.note(TURN, self.number, *shown)
 
-    def _sync(self, batch: int) -> None:
-        disk = self.disk
-        upto = disk.journal.sync_began()
+    # The machine below the loop: `sim.tier_1.host.Machine`.
+
+    def toss(self) -> bool:
+        """Toss the coin for an inline sync or for early output."""
+        return self._coin is not None and self._coin.random() * 100 < self.options.inline_percent
+
+    def after_sync(self, call: Callable[[], None]) -> None:
+        """Run code of the member once the time of a sync has passed."""
         mean_us = cluster.SYNC_US
-        delay_us = disk.sync_us + mean_us // 2 + int(self.chance.random() * mean_us)
+        delay_us = self.disk.sync_us + mean_us // 2 + int(self.chance.random() * mean_us)
+        self._later(delay_us, partial(self._do, call))
 
-        def done() -> None:
-            if disk.next_error in ("sync", "write"):
-                self.surroundings.failed(self.number, f"EIO: {disk.next_error}")
-                return
-            if not disk.is_lying:
-                disk.journal.synced(upto)
-            self.give(Synced(batch))
-
-        self._later(delay_us, done)
-
-    def _start_job(self, kind: str, run: Callable[[], object]) -> None:
-        """Do a helper thread's job beside the turns: its work at one moment, its end at another."""
-
-        def work() -> None:
-            try:
-                result = run()
-            except DiskFull as full:
-                result = full
-            self._later(self._job_us(), lambda: self.give(JobDone(kind, result)))
-
-        self._later(self._job_us(), work)
+    def after_half_a_job(self, call: Callable[[], None]) -> None:
+        """Run code of the member once half the time of a job has passed."""
+        self._later(self._job_us(), partial(self._do, call))
 
     def _job_us(self) -> int:
         """Return the duration of one half of a job: mostly short, seldom long."""
@@ -499,7 +468,7 @@ class Member:
         life = self.life
 
         def happen() -> None:
-            if self._hung is not None:
+            if self.disk.is_hanging:
                 self._hung.append(happen)
             elif life == self.life and self.is_up:
                 call()
@@ -508,7 +477,8 @@ class Member:
 
     def hang(self, *, on: bool) -> None:
         """Let the disk answer nothing, or answer again."""
-        waiting, self._hung = self._hung or [], [] if on else None
+        self.disk.is_hanging = on
+        waiting, self._hung = self._hung, []
         for call in waiting:
             call()
 
@@ -570,7 +540,8 @@ class Member:
             assert isinstance(data, bool), "an unknown kind of message"
             self.give(SnapshotGone(peer + 1, data))
 
-    def _send_snapshot(self, peer: int, index: int) -> None:
+    def send_snapshot(self, peer: int, index: int) -> None:
+        """Copy the store, and send it to a peer that needs the state at `index`."""
         driver = self.driver
         driver.flush_now(driver.node.now_ms)
         if self.disk.store.applied[0] < index:
@@ -579,7 +550,7 @@ class Member:
         faultpoint("snapshot.before")
         rows = self.disk.store.snapshot()
         self.world.note(SNAPSHOT, self.number, peer - 1, rows.index)
-        self._later(self._job_us(), partial(self._do, partial(self._copied, peer, rows)))
+        self.after_half_a_job(partial(self._copied, peer, rows))
 
     def _copied(self, peer: int, rows: Rows) -> None:
         """Send a copy of the store, which is as old as the copying took."""
@@ -647,9 +618,8 @@ class Member:
         is_checked = self.driver.node.state.auth.enabled
         services.users.credentials = self._credentials if is_checked else None
         services.ask(path, cast(Call, asking), data)
-        for given in services.inputs:
-            self.give(given)
-        services.inputs.clear()
+        if services.inputs:
+            self.rouse()
 
     def _as_user(self, user: str, given: DriverInput) -> DriverInput:
         """Return a request with its user while auth is enabled, as the services would."""
@@ -705,6 +675,19 @@ class Member:
             watching.lose(why)
             self.give(WatchClosed(watching.stream))
         self._streams.clear()
+
+
+def _pace(options: Options) -> Pace:
+    return Pace(
+        apply_commands=options.apply_commands,
+        flush_rows=options.slices or 64,
+        erase_rows=options.slices or Pace().erase_rows,
+        flush_delay_ms=300,
+        checkpoint_bytes=options.snapshot_entries or NEVER_US,
+        truncate_bytes=NEVER_US,
+        log_bytes=options.log_bytes or Pace().log_bytes,
+        idle_ms=IDLE_MS,
+    )
 
 
 class _Arrivals:

@@ -192,6 +192,10 @@ class JournalModel:
             found.append((Index(entry.index), Term(entry.term), entry.payload))
         return found
 
+    def read(self, first: Index, last: Index) -> Sequence[tuple[Index, Term, bytes]]:
+        """Return the durable packs from `first` to `last`, at least one."""
+        return self.read_some(first, last, 1 << 62)
+
     def may_grow(self) -> bool:
         """Whether the disk has room."""
         return not self.is_full
@@ -327,6 +331,9 @@ class StoreModel:
 
     `Rows` persists between lives; `generation` is its number in the journal.
     """
+
+    commits_us = ()
+    """No commit takes time."""
 
     def __init__(self, durable: Rows, generation: int) -> None:
         self.durable = durable

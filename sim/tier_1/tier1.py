@@ -324,7 +324,7 @@ class Tier1Cluster(Directories1):
         machine = self.members[member]
         machine.disk.fill(full=full)
         if machine.is_up and not full:
-            machine.driver.disk_full = False
+            machine.driver.space.freed()
         return True
 
     def disk_lie(self, member: int, *, lying: bool) -> bool:

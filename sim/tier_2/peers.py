@@ -148,7 +148,7 @@ class SimLinks:
 
 
 class SimPeers(MemberPeers):
-    """The `net.etcd.port.Peers` of one life on the perfect log."""
+    """The `net.event_loop.ports.ConnectedPeers` of one life on the perfect log."""
 
     def __init__(
         self,

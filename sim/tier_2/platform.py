@@ -35,7 +35,7 @@ from server.configuration.clustering import PeerMember
 from server.configuration.config import Config, configure
 from server.configuration.encryption import Encryption
 from server.configuration.settings import ALL_FLAGS, gather
-from server.process import member, peering, recover
+from server.process import assembly, peering, recover
 from server.process.platform import Running
 from server.process.recover import Directory, Engine, Opened, open_member
 from sim.client_wire.words import numbered
@@ -220,7 +220,7 @@ class SimJobs:
 
 @define(eq=False)
 class SimPlatform:
-    """Implements `server.process.platform.Ground` for one life."""
+    """Implements `server.process.platform.Platform` for one life."""
 
     number: int
     world: World
@@ -300,6 +300,7 @@ class SimPlatform:
             engine=self.engine,
             bits=self.bits if self.founders else None,
             successor=config.successor or 0,
+            clock_us=self.now_us,
         )
 
     def peers(
@@ -423,7 +424,7 @@ class SimPlatform:
 @contextmanager
 def members_by_number() -> Generator[None]:
     """Give each member the id in its peer URL, instead of a hash."""
-    with swapped(member, "member_id", numbered), swapped(peering, "member_id", numbered):
+    with swapped(assembly, "member_id", numbered), swapped(peering, "member_id", numbered):
         yield
 
 

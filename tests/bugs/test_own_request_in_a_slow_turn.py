@@ -13,6 +13,6 @@ def test_a_slow_turn_answers_a_request_that_has_no_client(tmp_path: Path) -> Non
     answers: list[object] = []
     with closing(GrpcWorld(tmp_path)) as world:
         world.port._slow.apply_ms = -1
-        world.port.give(CommandReceived(OwnRequest(answers.append), Put(b"k", b"v"), 0))
+        world.handle.give(CommandReceived(OwnRequest(answers.append), Put(b"k", b"v"), 0))
         world.settle()
     assert list(map(type, answers)) == [bytes]

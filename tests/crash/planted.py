@@ -3,7 +3,7 @@
 Each bug only changes the moment at which something happens; the rest is the shipped code.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from net.event_loop.driver import Driver
 from net.raft import replicator as raft
@@ -14,31 +14,31 @@ __all__ = ["Plant", "answers_before_sync", "drops_early", "switches_early"]
 
 def answers_before_sync(driver: Driver) -> None:
     """Treat written data as durable: the answer does not wait for fdatasync."""
-    write = driver.append_batch
+    persist = driver.persist_all
 
-    def hasty(persist: raft.Persist, refused: int) -> bool:
-        is_written = write(persist, refused)
-        if is_written and persist.sequence:
-            driver._raft_inputs.append(raft.Persisted(persist.sequence))
-        return is_written
+    def hasty(writes: Sequence[raft.Persist]) -> int:
+        refused = persist(writes)
+        if not refused:
+            driver._raft_inputs += [raft.Persisted(one.sequence) for one in writes if one.sequence]
+        return refused
 
-    driver.append_batch = hasty  # type: ignore[method-assign]  # the bug
+    driver.persist_all = hasty  # type: ignore[method-assign]  # the bug
 
 
 def drops_early(driver: Driver) -> None:
     """Delete parts of the journal once rows are written, not once they are durable."""
-    after = driver._keep_house
+    after = driver.end_turn
 
     def hasty(now_ms: int) -> None:
         after(now_ms)
         driver._raft_inputs.append(raft.SnapshotTaken(driver.store.applied[0], 0))
 
-    driver._keep_house = hasty  # type: ignore[method-assign]  # the bug
+    driver.end_turn = hasty  # type: ignore[method-assign]  # the bug
 
 
 def switches_early(driver: Driver) -> None:
     """Use the next generation, and delete this one, before the frame that records it is durable."""
-    append = driver.append_switch
+    append = driver.writer.append_switch
 
     def hasty(generation: int, index: int, then: Callable[[], None]) -> bool:
 
@@ -47,4 +47,4 @@ def switches_early(driver: Driver) -> None:
             then()
         return done
 
-    driver.append_switch = hasty  # type: ignore[method-assign]  # the bug
+    driver.writer.append_switch = hasty  # type: ignore[method-assign]  # the bug

@@ -46,24 +46,23 @@ def fail_last() -> None:
 
 def hasten() -> None:
     """Let every driver of this process answer before it writes."""
-    turn, write = Driver.turn, Driver.append_batch
+    turn, write = Driver.begin_turn, Driver.persist_all
     held: deque[tuple[int, raft.Persist]] = deque()
     now = [0]
 
-    def hasty(self: Driver, persist: raft.Persist, refused: int) -> bool:
-        held.append((now[0] + LATE_MS, persist))
-        if persist.sequence:
-            self._raft_inputs.append(raft.Persisted(persist.sequence))
-        return True
+    def hasty(self: Driver, writes: Sequence[raft.Persist]) -> int:
+        held.extend((now[0] + LATE_MS, each) for each in writes)
+        self._raft_inputs += [raft.Persisted(each.sequence) for each in writes if each.sequence]
+        return 0
 
     def turn_and_write(self: Driver, now_ms: int, inputs: Sequence[DriverInput]) -> Io:
         now[0] = now_ms
         while held and held[0][0] <= now_ms:
-            write(self, held.popleft()[1], 0)
+            write(self, [held.popleft()[1]])
         return turn(self, now_ms, inputs)
 
-    Driver.append_batch = hasty  # type: ignore[method-assign]  # the bug
-    Driver.turn = turn_and_write  # type: ignore[method-assign]  # the bug
+    Driver.persist_all = hasty  # type: ignore[method-assign]  # the bug
+    Driver.begin_turn = turn_and_write  # type: ignore[method-assign]  # the bug
 
 
 if __name__ == "__main__":

@@ -16,7 +16,6 @@ from core.model.operations import Compact, DeleteRange, LeaseGrant, Put
 from core.mvcc.state import State
 from core.node import NodeConfig
 from net.disk import RealDisk
-from net.event_loop.driver import Synced
 from net.journal import JournalDamaged, JournalUnreadable
 from net.journal.scan import segment_numbers, segment_path, survey
 from net.observe.metrics import Metrics
@@ -24,6 +23,7 @@ from net.observe.telemetry import Logger, Sink
 from net.store.errors import StoreError
 from server.process.recover import Directory, Opened, RefusedToStartError, open_member
 from sim.environment.disk import SimDisk
+from sim.environment.manual_loop import ManualLoop
 from sim.environment.single_member import DATA, IDENTITY
 from tests.crash.states import differences
 from tests.crash.world import Broken, World
@@ -120,16 +120,12 @@ def abandon(member: Opened) -> None:
 def fill(member: Opened, chance: Random) -> None:
     """Write values, deletions, leases, and a compaction."""
     driver = member.driver
-    now_ms = 0
+    loop, now_ms = ManualLoop(driver), 0
 
     def turn(*commands: object) -> None:
         nonlocal now_ms
         now_ms += 10
-        pending = [CommandReceived(None, command, 10) for command in commands]  # type: ignore[arg-type]
-        io = driver.turn(now_ms, pending)
-        while io.sync or io.busy:
-            driver.journal.sync()
-            io = driver.turn(now_ms, [Synced(io.sync)] if io.sync else [])
+        loop.settle(now_ms, *(CommandReceived(None, each, 10) for each in commands))
 
     turn()
     turn(LeaseGrant(5, 600))

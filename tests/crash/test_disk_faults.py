@@ -37,7 +37,7 @@ def relieve(world: World, member: SimMember) -> None:
     told = world.answered(member, Wish(Put(b"/k/00", b"usable again %d" % member.now_ms)))
     if not isinstance(told, PutAnswer):
         raise Broken(f"not usable again: {told}")
-    assert not member.driver.disk_full
+    assert not member.driver.space.is_full
 
 
 def full_life(world: World) -> None:

@@ -53,7 +53,6 @@ def played(seed: int, native: bool) -> list[object]:
     chance = Random(seed)
     with twins.chosen(native=native), TemporaryDirectory() as directory:
         world = GrpcWorld(Path(directory))
-        world.port._now_us = int
         world.connect().call(LEASE + "LeaseGrant", pb.LeaseGrantRequest(ID=LEASE_ID, TTL=9999))
         seen = [step for _ in range(4) for step in _connection(world, chance)]
         metrics, driver = world.metrics, world.inner.driver
@@ -89,8 +88,7 @@ def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
         for _ in range(chance.randrange(4)):
             world.now_ms += chance.choice((1, 1, 1, 40, 3_000))
             connection.tick(world.now_ms)
-            world.port.turn(world.now_ms)
-            world.port.goes_on()
+            world.take_turn()
             yield connection in world.port.dirty, connection.pending_bytes, connection.take(1 << 18)
             world.port.dirty.clear()
     yield connection.messages_in, connection.messages_out, connection.streams_opened

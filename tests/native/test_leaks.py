@@ -45,7 +45,6 @@ def growth(directory, connections: int, *, native: bool) -> list[int]:
     directory.mkdir()
     with twins.chosen(native=native):
         world = GrpcWorld(directory)
-        world.port._now_us = int
         before = serve(world, 60)
         after = serve(world, connections)
         world.close()

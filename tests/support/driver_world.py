@@ -1,7 +1,6 @@
-"""A driver with a real store and a recording journal, run turn by turn.
+"""A member loop with a real store and a recording journal, run turn by turn.
 
-The test does the work of reactor, sync thread and job thread: nothing is synced and no job runs
-before it says so.
+Nothing is synced and no job runs before the test says so.
 """
 
 from collections.abc import Sequence
@@ -15,13 +14,15 @@ from core.model.ids import Index
 from core.model.operations import Command, Put, Query
 from core.mvcc.state import State
 from core.node import Node, NodeConfig
-from net.event_loop.driver import Driver, DriverInput, Io, JobDone, Synced
+from net.event_loop.disk_space import DiskHooks
+from net.event_loop.driver import NO_HOOKS, Driver, DriverInput, Io
 from net.event_loop.store_buffer import Pace
 from net.journal import Frame, Journal
 from net.observe.metrics import Metrics
 from net.raft.local import LocalEngine
-from net.raft.replicator import LogBounds
+from net.raft.replicator import LogBounds, Replicator
 from sim.environment.disk import DiskFaults, SimDisk
+from sim.environment.manual_loop import ManualLoop
 from tests.support.stores import new_store
 
 CONFIG = NodeConfig(
@@ -76,15 +77,17 @@ class DriverWorld:
         faults: DiskFaults | None = None,
         segment_bytes: int = 1 << 20,
         config: NodeConfig = CONFIG,
+        engine: Replicator | None = None,
+        hooks: DiskHooks = NO_HOOKS,
+        syncs_inline: bool = False,
     ) -> None:
         self.disk = SimDisk(Random(1), faults=faults or DiskFaults())
         journal, _ = Journal.open(self.disk, "/member/journal", segment_bytes=segment_bytes)
         self.noted = Noted(journal)
         self.directory = directory
         self.now_ms = 0
-        self.sync = 0
         self.node = Node(State(), config)
-        engine = LocalEngine(1, LogBounds())
+        engine = engine or LocalEngine(1, LogBounds())
         store = new_store(str(directory))
         self.driver = Driver(
             self.node,
@@ -93,8 +96,15 @@ class DriverWorld:
             store,
             Metrics(),
             pace or Pace(),
+            hooks=hooks,
         )
         self.driver.proposals.verify = True
+        self.loop = ManualLoop(self.driver, is_quick=lambda: syncs_inline)
+
+    @property
+    def sync(self) -> int:
+        """The batch whose sync is under way; 0 for none."""
+        return self.loop.host.sync
 
     def lead(self) -> "DriverWorld":
         """Take the turns that make this member the leader."""
@@ -103,32 +113,21 @@ class DriverWorld:
         return self
 
     def turn(self, *inputs: DriverInput, after_ms: int = 1) -> Io:
-        """Take one turn, and remember what has to be synced."""
+        """Take one turn."""
         self.now_ms += after_ms
-        io = self.driver.turn(self.now_ms, inputs)
-        self.sync = io.sync or self.sync
-        return io
+        return self.loop.turn(self.now_ms, *inputs)
 
     def synced(self, *inputs: DriverInput) -> Io:
-        """Do the requested sync, and report it in one turn with other inputs."""
-        reached, self.sync = self.sync, 0
-        assert reached, "nothing was to be synced"
-        self.noted.sync()
-        return self.turn(Synced(reached), *inputs)
+        """End the sync under way, and take a turn with other inputs."""
+        assert self.sync, "nothing was to be synced"
+        self.loop.host.finish_sync()
+        return self.turn(*inputs)
 
     def settle(self, *inputs: DriverInput) -> list[Reply]:
-        """Take turns until nothing is left to sync or to do; return the replies."""
-        io = self.turn(*inputs, after_ms=60)
-        replies = list(io.replies)
-        while True:
-            done = [JobDone(job.kind, job.run()) for job in io.jobs]
-            if self.sync:
-                io = self.synced(*done)
-            elif io.busy or done or self.node.proposals_waiting:
-                io = self.turn(*done, after_ms=60)
-            else:
-                return replies
-            replies += io.replies
+        """Let 60 ms pass, again while a proposal waits, and do all work; return the replies."""
+        self.now_ms += 60
+        replies = self.loop.settle(self.now_ms, *inputs)
+        return replies + self.settle() if self.node.proposals_waiting else replies
 
     def do(self, command: Command) -> object:
         """Propose a command, and take turns until its answer is there."""

@@ -1,14 +1,12 @@
-"""A whole client port in memory: codec, services, driver, journal and store, without sockets.
+"""A whole client port in memory: codec, services, loop, journal and store, without sockets.
 
 The work of helper threads is done at the next turn; clients send HTTP/2 frames and grant their
 windows. This module makes no reference cycles, so that any that are found are the port's.
 """
 
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import outcome
 from google.protobuf import descriptor_pool
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
@@ -18,11 +16,15 @@ from core.mvcc.state import put_member
 from core.node import NodeConfig
 from net.backup.saving import save_in_process
 from net.disk import RealDisk
+from net.etcd.client_port import ClientConnection, ClientPort
 from net.etcd.cluster import Cluster
 from net.etcd.encode import Encoder
+from net.etcd.frontend import Frontend
 from net.etcd.maintenance import Maintenance
-from net.etcd.port import ClientConnection, ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.etcd.services import Services
+from net.event_loop.inbox import Inbox
+from net.event_loop.member_loop import MemberLoop
 from net.event_loop.store_buffer import Pace
 from net.http2.limits import Http2Settings
 from net.observe.slow_requests import SlowLog
@@ -31,6 +33,7 @@ from net.pb import rpc_pb2 as pb
 from net.transport.boundary import NO_BOUNDARY, Boundary
 from net.transport.http1 import Http1Request
 from net.transport.listen import PeerInfo
+from sim.environment.manual_loop import ManualHost
 from tests.support.driver_world import CONFIG, DriverWorld
 from tests.support.http2_client import (
     DATA,
@@ -61,53 +64,6 @@ MEMBER = Member(1, "me", ("http://127.0.0.1:2380",), ("http://127.0.0.1:2379",))
 NEW_ID = 0x123
 
 
-class InlineSyncer:
-    """A sync thread that syncs when its progress is requested."""
-
-    is_slow = False
-
-    def __init__(self, sync: Callable[[], object]) -> None:
-        self._sync = sync
-        self._wanted: int | None = None
-
-    def request(self, position: int) -> None:
-        self._wanted = position
-
-    def here(self, position: int) -> bool:
-        return False
-
-    def reached(self) -> int | None:
-        if self._wanted is None or self.is_slow:
-            return None
-        reached, self._wanted = self._wanted, None
-        self._sync()
-        return reached
-
-    def close(self) -> None:
-        """Nothing runs."""
-
-
-class InlineJobs:
-    """Job threads whose jobs are done in the next turn."""
-
-    def __init__(self) -> None:
-        self._done: list[tuple[Callable[[], object], Callable[[outcome.Maybe[object]], None]]] = []
-
-    def submit(
-        self, job: Callable[[], object], done: Callable[[outcome.Maybe[object]], None]
-    ) -> None:
-        self._done.append((job, done))
-
-    def deliver(self) -> int:
-        pairs, self._done = self._done, []
-        for job, done in pairs:
-            done(outcome.capture(job))
-        return len(pairs)
-
-    def close(self) -> None:
-        """Nothing runs."""
-
-
 class GrpcWorld:
     """One member's client port, and its clients."""
 
@@ -123,8 +79,9 @@ class GrpcWorld:
         self.metrics = self.inner.driver.metrics
         encoder = Encoder(cluster_id=77, member_id=1)
         put_member(driver.node.state, MEMBER)
+        inbox = Inbox()
         self.cluster = Cluster(
-            driver.node, lambda: encoder.header(0), lambda urls: NEW_ID, self.metrics
+            driver.node, lambda: encoder.header(0), lambda urls: NEW_ID, self.metrics, inbox
         )
         self.maintenance = Maintenance(
             driver,
@@ -135,6 +92,7 @@ class GrpcWorld:
             directory=str(directory),
             saving=save_in_process,
             build=build,
+            inbox=inbox,
         )
         self.services = Services(
             self.metrics,
@@ -142,23 +100,23 @@ class GrpcWorld:
             txn_ops_max=128,
             watch_jitter_ms_max=0,
             boundary=boundary,
+            inbox=inbox,
         )
         self.maintenance.auth.passwords.boundary = boundary
         self.port = ClientPort(
             driver,
             self.services,
-            self.maintenance,
-            self.cluster,
             encoder,
-            self.metrics,
             settings=Http2Settings(),
             http=_NoHttp(),
             slow=SlowLog(SILENT, self.metrics, 1 << 30, 1 << 30),
         )
-        self.syncer = InlineSyncer(self.port._sync_journal)
-        self.port._syncer = self.syncer
-        self.port._jobs = InlineJobs()  # type: ignore[assignment]  # a double
-        self.port._password_jobs = InlineJobs()  # type: ignore[assignment]  # a double
+        self.handle = MemberHandle(self.services, self.maintenance, self.metrics, lambda: None)
+        frontend = Frontend(driver, self.services, self.maintenance, self.port, self.handle)
+        self.host = ManualHost(driver)
+        self.loop = MemberLoop(driver, self.host, inbox, frontend)
+        self.is_disk_slow = False
+        """While true, no sync ends."""
         self.clients: list[Client] = []
         self.now_ms = self.inner.now_ms
 
@@ -169,11 +127,18 @@ class GrpcWorld:
         self.clients.append(client)
         return client
 
+    def take_turn(self) -> int:
+        """End the sync and the jobs under way, and take a turn; return when the next one is due."""
+        if not self.is_disk_slow:
+            self.host.finish_sync()
+        while self.host.jobs:
+            self.host.finish_job()
+        return self.loop.turn(self.now_ms)
+
     def turn(self, after_ms: int = 1) -> None:
-        """Take one turn of the reactor, and deliver its output to the clients."""
+        """Take one turn, and deliver its output to the clients."""
         self.now_ms += after_ms
-        self.port.turn(self.now_ms)
-        assert not self.port.goes_on()
+        self.take_turn()
         self.port.dirty.clear()
         for client in self.clients:
             client.hear()
@@ -192,7 +157,7 @@ class GrpcWorld:
         for client in self.clients:
             client.leave()
         self.settle()
-        self.port.close()
+        self.loop.close()
         self.inner.close()
 
 

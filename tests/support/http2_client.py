@@ -133,12 +133,12 @@ class Seen(NamedTuple):
 def frames(raw: bytes) -> list[Seen]:
     """Cut the server's bytes into frames; whole frames only."""
     seen: list[Seen] = []
-    while raw:
-        first, flags, stream_id = _frame_header.unpack_from(raw)
-        length = first >> 8
-        assert len(raw) >= 9 + length, "the server sends whole frames"
-        seen.append(Seen(first & 255, flags, stream_id, raw[9 : 9 + length]))
-        raw = raw[9 + length :]
+    end = 0
+    while end < len(raw):
+        first, flags, stream_id = _frame_header.unpack_from(raw, end)
+        start, end = end + 9, end + 9 + (first >> 8)
+        assert end <= len(raw), "the server sends whole frames"
+        seen.append(Seen(first & 255, flags, stream_id, raw[start:end]))
     return seen
 
 

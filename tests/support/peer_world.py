@@ -1,11 +1,10 @@
-"""Whole members without sockets: driver, store, engine and peers; the test carries their bytes.
+"""Whole members without sockets: loop, store, engine and peers; the test carries their bytes.
 
-The test does the work of reactor and helper threads: syncs and jobs run at once, in order.
-Directories are real.
+Syncs and jobs end at once, in order, unless a test holds them up. Directories are real.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from random import Random
 from types import MappingProxyType
@@ -21,7 +20,7 @@ from core.model.operations import Command, MembersChange
 from core.node import NodeConfig
 from net.disk import Bytes, DiskFull, RealDisk, RealFile
 from net.etcd.maintenance import Maintenance
-from net.event_loop.driver import Driver, DriverInput, JobDone, Synced
+from net.event_loop.driver import Driver, DriverInput, JobDone
 from net.event_loop.store_buffer import Pace
 from net.journal import Journal
 from net.observe.metrics import Metrics
@@ -34,9 +33,9 @@ from net.raft.engine import RaftEngine
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
-from net.store.errors import StoreDamaged
 from net.transport.application import Codec
 from server.process.recover import Directory, Opened, load_received, open_member
+from sim.environment.manual_loop import ManualLoop
 from tests.support.mesh_world import CLUSTER, MeshWorld, Node, contact
 
 PACE = Pace(flush_rows=1, flush_delay_ms=0, checkpoint_bytes=1 << 30, truncate_bytes=1 << 30)
@@ -93,6 +92,7 @@ class PeerMember:
     opened: Opened
     peers: MemberPeers
     busy: MaintenanceState
+    loop: ManualLoop
     given: list[DriverInput] = field(factory=list[DriverInput])
     replies: list[object] = field(factory=list[object])
     jobs_done: dict[str, int] = field(factory=dict[str, int])
@@ -104,8 +104,7 @@ class PeerMember:
     """While true, no sync completes."""
     ended: list[object] = field(factory=list[object])
     """Watch streams that the member has ended, each with its status."""
-    _sync: tuple[int, int] | None = None
-    """The sync under way: its batch, and when it ends."""
+    _sync_ends_ms: int = 0
 
     @property
     def driver(self) -> Driver:
@@ -134,38 +133,27 @@ class PeerMember:
 
     def turn(self, now_ms: int) -> bool:
         """Do all waiting work; return whether there was any."""
-        inputs: Sequence[DriverInput] = [*self.given, *self.peers.take(now_ms)]
-        self.given = []
-        io = self.driver.turn(now_ms, inputs)
+        host, given, self.given = self.loop.host, self.given, []
+        had_input = bool(given or self.peers._inputs or host.has_results)
+        io = self.loop.turn(now_ms, *given)
         self.replies += io.replies
         self.ended += io.ended
         self.dirty.clear()
-        self.peers.send(io.sends)
-        self.peers.send_snapshots(io.snapshots)
         if io.sync:
-            self._sync = io.sync, now_ms + self.sync_ms()
-        if self._sync is not None and now_ms >= self._sync[1] and not self.hangs:
-            self.driver.journal.sync()
-            self.given.append(Synced(self._sync[0]))
-            self._sync = None
-        for job in io.jobs:
-            self.given.append(JobDone(job.kind, job.run()))
+            self._sync_ends_ms = now_ms + self.sync_ms()
+        if now_ms >= self._sync_ends_ms and not self.hangs:
+            host.finish_sync()
         if not self.holds_jobs:
             self.do_jobs()
-        return bool(self.given or inputs)
+        return had_input or host.has_results
 
     def do_jobs(self) -> None:
-        """Do the jobs of the peers."""
-        while self.peers.jobs:
-            jobs = list(self.peers.jobs)
-            self.peers.jobs.clear()
-            for job, then in jobs:
-                self.jobs_done[job.kind] = self.jobs_done.get(job.kind, 0) + 1
-                try:
-                    result = job.run()
-                except (DiskFull, StoreDamaged) as error:
-                    result = error
-                then(result)
+        """Run the jobs that wait."""
+        host = self.loop.host
+        while host.jobs:
+            kind = host.jobs[0][0].kind
+            self.jobs_done[kind] = self.jobs_done.get(kind, 0) + 1
+            host.finish_job()
 
     def cut_log(self) -> None:
         """Make the store durable, and delete the entries that it contains from the log."""
@@ -175,6 +163,7 @@ class PeerMember:
     def close(self) -> None:
         """Stop the member."""
         self.peers.close()
+        self.loop.host.jobs += self.peers.jobs
         self.do_jobs()
         self.opened.close()
 
@@ -250,7 +239,8 @@ class PeerWorld(MeshWorld):
             node.mesh.log,
             peers.give,
         )
-        whole = self.wholes[member] = PeerMember(self, member, opened, peers, busy)
+        loop = ManualLoop(opened.driver, peers=peers)
+        whole = self.wholes[member] = PeerMember(self, member, opened, peers, busy, loop)
         peers.start(lambda: None, whole.dirty)
         return node
 

@@ -10,18 +10,17 @@ from core.events.inputs import CommandReceived
 from core.model.operations import Command, Compact, DeleteRange, LeaseGrant, Put
 from core.mvcc.state import State
 from core.mvcc.unloading import image_of
-from net.disk import DiskFull, RealDisk
+from net.disk import RealDisk
 from net.etcd.cluster import Cluster
 from net.etcd.encode import Encoder
 from net.etcd.maintenance import Maintenance
-from net.event_loop.driver import JobDone, Synced
 from net.integrity.store_pass import store_pass
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger, Sink
 from net.store.batch import Identity
-from net.store.errors import StoreDamaged
 from server.process.recover import Directory, open_member
 from server.process.verifier import attempt
+from sim.environment.manual_loop import ManualLoop
 from tests.support.driver_world import CONFIG
 from tests.support.encryption import OLD, keyring
 
@@ -69,8 +68,8 @@ class Alone:
             driver, cluster, encoder, log, disk=where.disk, directory=where.data, vfs=where.vfs
         )
         self.now_ms = 0
+        self.loop = ManualLoop(driver, maintenance=self.maintenance)
         self.jobs = deque()
-        self._inputs = []
         self.settle()
 
     @property
@@ -84,26 +83,18 @@ class Alone:
     def turn(self, after_ms: int = 1) -> bool:
         """Take a turn; the jobs of the maintenance wait. Return whether work is left."""
         self.now_ms += after_ms
-        inputs, self._inputs = self._inputs, []
-        io = self.driver.turn(self.now_ms, inputs)
-        if io.sync:
-            self.driver.journal.sync()
-            self._inputs.append(Synced(io.sync))
-        self._inputs += [JobDone(job.kind, job.run()) for job in io.jobs]
-        if io.has_news:
-            self.maintenance.took_turn(io)
-        self.jobs += self.maintenance.jobs
-        self.maintenance.jobs.clear()
-        return bool(self._inputs or io.busy or self.driver.node.proposals_waiting)
+        io, host = self.loop.turn(self.now_ms), self.loop.host
+        of_driver = [each.kind for each in io.jobs]
+        self.jobs += [each for each in host.jobs if each[0].kind not in of_driver]
+        host.jobs = deque(each for each in host.jobs if each[0].kind in of_driver)
+        host.finish_all()
+        return bool(host.has_results or io.busy or self.driver.node.proposals_waiting)
 
     def job(self) -> None:
         """Do the next job of the maintenance."""
-        job, then = self.jobs.popleft()
-        try:
-            result = job.run()
-        except (DiskFull, StoreDamaged) as error:
-            result = error
-        then(result)
+        job, done = self.jobs.popleft()
+        done(job.run())
+        self.turn(0)
 
     def settle(self, after_ms: int = 500) -> None:
         """Let time pass, and do all work."""
@@ -115,7 +106,7 @@ class Alone:
 
     def do(self, *commands: Command) -> None:
         """Have commands applied; the jobs of the maintenance wait."""
-        self._inputs += [CommandReceived("client", each, 100) for each in commands]
+        self.loop.inbox.inputs.extend([CommandReceived("client", each, 100) for each in commands])
         while self.turn():
             pass
 

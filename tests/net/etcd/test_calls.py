@@ -189,13 +189,13 @@ def test_a_thousand_requests_are_freed_without_a_collector(
 
 
 def test_an_answer_that_comes_late_is_dropped(world: GrpcWorld, client: Client) -> None:
-    world.syncer.is_slow = True
+    world.is_disk_slow = True
     stream = client.begin(KV + "Put")
     client.send(stream, put(b"a"), ended=True)
     world.settle(3)
     client.reset(stream)
     world.settle(2)
-    world.syncer.is_slow = False
+    world.is_disk_slow = False
     world.settle(4)
     assert world.inner.node.state.revision == 2, "it was proposed, so it happened"
     assert not client.streams[stream].is_over

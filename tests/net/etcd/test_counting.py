@@ -22,9 +22,9 @@ WRITE = pb.TxnRequest(success=[pb.RequestOp(request_put=put(b"a"))]).SerializeTo
 def world(tmp_path: Path) -> Iterator[GrpcWorld]:
     """A member whose disk has stopped, so that proposals stay open."""
     made = GrpcWorld(tmp_path, evolve(CONFIG, request_timeout_ms=REQUEST_MS))
-    made.syncer.is_slow = True
+    made.is_disk_slow = True
     yield made
-    made.syncer.is_slow = False
+    made.is_disk_slow = False
     made.close()
 
 
@@ -101,7 +101,7 @@ def test_a_call_takes_from_its_arrival_to_its_answer(world: GrpcWorld, client: C
     world.now_ms += 40
     begin(client, KV + "Put", put(b"a").SerializeToString())
     world.turn(after_ms=25)
-    world.syncer.is_slow = False
+    world.is_disk_slow = False
     world.settle(2)
     world.metrics.gather_durations()
     histogram = world.metrics.request_us["Put", True]

@@ -27,7 +27,7 @@ def world(tmp_path: Path) -> Iterator[GrpcWorld]:
 
 
 def lose_leader(world: GrpcWorld) -> None:
-    world.port.give(Deposed(2))
+    world.handle.give(Deposed(2))
     world.tick()
 
 
@@ -83,7 +83,7 @@ def test_a_member_that_leaves_ends_a_watch_of_its_health(world: GrpcWorld) -> No
     stream = client.begin(HEALTH_WATCH)
     client.send(stream, b"", ended=True)
     world.settle()
-    world.port.leave()
+    world.handle.leave()
     world.settle()
     assert client.streams[stream].status == (STOPPED.code, STOPPED.text)
     assert world.services.calls.streams == {}

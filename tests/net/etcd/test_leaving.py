@@ -16,7 +16,7 @@ def test_watches_and_renewals_end_and_a_put_under_way_is_answered(tmp_path: Path
     writing = client.begin(KV + "Put")
     client.send(writing, put(b"b"), ended=True)
     client.connection.drain(world.now_ms)
-    world.port.leave()
+    world.handle.leave()
     world.settle()
     assert client.streams[watch].status == STOPPED
     assert client.streams[renewals].status == STOPPED
@@ -29,7 +29,7 @@ def test_watches_and_renewals_end_and_a_put_under_way_is_answered(tmp_path: Path
 def test_what_is_opened_while_a_member_leaves_ends_at_once(tmp_path: Path) -> None:
     world = GrpcWorld(tmp_path)
     client = world.connect()
-    world.port.leave()
+    world.handle.leave()
     streams = [client.begin(path) for path in (WATCH, KEEPALIVE)]
     world.settle()
     assert [client.streams[each].status for each in streams] == [STOPPED, STOPPED]

@@ -129,7 +129,7 @@ def test_writes_that_had_to_wait_are_proposed_without_further_input(world: GrpcW
     for stream in streams:
         client.send(stream, nested(65, 63), ended=True)
     # As the reactor: it runs a turn when that is due, or when a sync has ended.
-    while world.port.turn(world.now_ms) <= world.now_ms or world.syncer._wanted:
+    while world.take_turn() <= world.now_ms or world.host.sync:
         pass
     client.hear()
     assert [client.streams[each].status for each in streams] == [(0, "")] * 3

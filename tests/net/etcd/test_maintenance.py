@@ -25,13 +25,14 @@ from net.etcd.maintenance import (
     SQLITE_FORMAT,
 )
 from net.event_loop.store_buffer import Pace
+from net.event_loop.thread_host import ThreadHost
 from net.journal import Journal
 from net.pb import doctor_pb2, health_pb2, rpc_pb2 as pb
 from net.store.batch import Identity
 from net.store.errors import StoreClosed
 from net.store.seal import Backup
 from net.store.store import Store
-from net.transport.syncer import Jobs
+from net.transport.syncer import password_thread, threads
 from sim.tier_2.tables import tables_in_backup
 from tests.support.grpc_world import KV, MAINTENANCE, GrpcWorld, put
 from tests.support.stores import open_store, rows_of
@@ -275,7 +276,11 @@ def test_a_stop_waits_for_the_step_of_a_snapshot_and_then_ends_it(tmp_path: Path
         finally:
             ended.append(path)
 
-    world.maintenance._saving, world.port._jobs = endless, Jobs("jobs", lambda: None)
+    world.maintenance._saving = endless
+    world.loop._host = ThreadHost(
+        world.inner.driver, helpers=threads, password_helper=password_thread,
+        now_us=int, wake=lambda: None, flush=lambda: None,
+    )  # fmt: skip
     world.connect().ask(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
     assert is_saving.wait(30)
     world.close()
@@ -394,13 +399,13 @@ def test_health_is_not_serving_while_a_sync_hangs(world: GrpcWorld) -> None:
     )
     stream = client.begin("/grpc.health.v1.Health/Watch")
     client.send(stream, health_pb2.HealthCheckRequest(), ended=True)
-    world.syncer.is_slow = True
+    world.is_disk_slow = True
     client.send(client.begin("/etcdserverpb.KV/Put"), pb.PutRequest(key=b"k"), ended=True)
     for _ in range(32):
         world.turn(after_ms=250)
     heard = client.ask("/grpc.health.v1.Health/Check", health_pb2.HealthCheckRequest())
     assert heard.messages() == [failing]
-    world.syncer.is_slow = False
+    world.is_disk_slow = False
     for _ in range(6):
         world.turn(after_ms=250)
     assert client.streams[stream].messages() == [serving, failing, serving]

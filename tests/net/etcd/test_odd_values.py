@@ -68,7 +68,7 @@ def test_an_odd_value_is_an_invalid_argument(world, number):
 
 def test_an_alarm_that_an_older_release_stored_is_shown_and_can_be_disarmed(world):
     client = world.connect()
-    world.port.give(CommandReceived(Hidden(bool), AlarmSet(5, 200, True), 0))
+    world.handle.give(CommandReceived(Hidden(bool), AlarmSet(5, 200, True), 0))
     world.settle()
     assert client.call(MAINTENANCE + "Status", pb.StatusRequest()).errors == [
         "memberID:5 alarm:200 "

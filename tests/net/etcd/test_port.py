@@ -5,8 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from core.model.operations import Compact, Put
-from net.etcd.port import CONNECTION_BYTES_HIGH, INPUTS_PER_TURN, STREAM_BYTES_HIGH
+from core.model.operations import Compact
+from net.etcd.application import MemberApplication
+from net.etcd.client_port import CONNECTION_BYTES_HIGH, INPUTS_PER_TURN, STREAM_BYTES_HIGH
 from net.pb import rpc_pb2 as pb
 from net.transport.listen import PeerInfo
 from tests.support.grpc_world import KV, MAINTENANCE, Client, GrpcWorld, put
@@ -125,10 +126,10 @@ def test_a_client_that_leaves_while_it_is_held_back_is_forgotten(world: GrpcWorl
     slow = world.connect(WINDOW)
     slow.watch(pb.WatchCreateRequest(key=b"k", range_end=b"l"))
     write(world, 15)
-    assert world.port._blocked
+    assert world.port.paused
     slow.leave()
     world.settle(3)
-    assert not world.port._blocked
+    assert not world.port.paused
     assert world.inner.node.hub.streams == {}
 
 
@@ -137,12 +138,12 @@ def test_a_client_that_leaves_while_it_is_held_back_is_forgotten(world: GrpcWorl
 
 def test_a_question_of_ones_own_is_answered_or_expires(world: GrpcWorld) -> None:
     verdicts: list[bool] = []
-    world.port.ask_barrier(verdicts.append, world.now_ms + 100)
+    world.handle.ask_barrier(verdicts.append, world.now_ms + 100)
     world.settle(2)
     assert verdicts == [True]
     node = world.inner.node
     begin_reads, node.begin_reads = node.begin_reads, lambda: ()  # type: ignore[method-assign]
-    world.port.ask_barrier(verdicts.append, world.now_ms + 100)
+    world.handle.ask_barrier(verdicts.append, world.now_ms + 100)
     world.settle(3)
     assert verdicts == [True]
     world.turn(after_ms=200)
@@ -154,28 +155,28 @@ def test_a_question_of_ones_own_is_answered_or_expires(world: GrpcWorld) -> None
 
 def test_a_command_of_ones_own_is_applied_or_not(world: GrpcWorld) -> None:
     verdicts: list[bool] = []
-    world.port.offer(Compact(1), verdicts.append)
+    world.handle.offer(Compact(1), verdicts.append)
     world.settle()
-    world.port.offer(Compact(1), verdicts.append)
+    world.handle.offer(Compact(1), verdicts.append)
     world.settle()
     assert verdicts == [True, False]
 
 
 def test_an_idle_port_sleeps_to_the_next_tick(world: GrpcWorld) -> None:
     world.settle()
-    due = world.port.turn(world.now_ms + 60)
+    due = world.loop.turn(world.now_ms + 60)
     assert due is not None
     assert due > world.now_ms + 60
 
 
 def test_requests_in_flight_end_with_their_connection(world: GrpcWorld) -> None:
     client = world.connect()
-    world.syncer.is_slow = True
+    world.is_disk_slow = True
     for _ in range(5):
         client.send(client.begin(KV + "Put"), put(b"a"), ended=True)
     world.turn()
     client.leave()
-    world.syncer.is_slow = False
+    world.is_disk_slow = False
     world.settle()
     assert world.metrics.rpc[KV + "Put"].handled[1] == 5
     assert world.inner.node.proposals_waiting == 0
@@ -215,17 +216,15 @@ def test_pings_are_limited_only_without_tls_as_in_etcd(tmp_path: Path) -> None:
 
 def test_a_paused_stream_asks_for_a_turn_once_its_output_is_sent(world: GrpcWorld) -> None:
     write(world, 40)
-    wakes: list[None] = []
-    world.port._wake = lambda: wakes.append(None)
+    application = MemberApplication(world.loop, world.port, None)
     client = world.connect()
     client.reads = False
     stream = client.begin(KV + "RangeStream")
     client.send(stream, pb.RangeRequest(key=b"k", range_end=b"l"), ended=True)
     world.settle()
-    assert wakes == []
+    assert not application.goes_on()
     client.connection.take(1 << 30)
-    world.port.goes_on()
-    assert wakes == [None]
+    assert application.goes_on()
 
 
 def test_a_sorted_stream_that_is_not_read_ends_with_a_compaction(world: GrpcWorld) -> None:
@@ -239,17 +238,3 @@ def test_a_sorted_stream_that_is_not_read_ends_with_a_compaction(world: GrpcWorl
     let_in(world, slow, stream)
     compacted = "etcdserver: mvcc: required revision has been compacted"
     assert slow.streams[stream].status == (11, compacted)
-
-
-def test_a_write_of_the_turn_after_a_lone_sync_is_synced_at_once(world: GrpcWorld) -> None:
-    port, syncer, applied = world.port, world.syncer, []
-    syncer.here = lambda position: syncer.request(position) is None
-    port.offer(Put(b"k", b"first"), applied.append)
-    port.turn(world.now_ms)
-    port.offer(Put(b"k", b"second"), applied.append)
-    assert port.goes_on()
-    # The reactor sleeps after this turn, without another `goes_on`.
-    port.turn(world.now_ms)
-    assert applied == [True]
-    syncer.reached()
-    assert world.inner.noted.is_durable(b"second")

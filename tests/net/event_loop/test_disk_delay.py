@@ -12,6 +12,7 @@ from core.events.watch_types import WatchStream
 from core.model.answers import LeaseKeepAliveAnswer, PutAnswer, RangeAnswer
 from core.model.errors import NO_LEADER, TIMED_OUT
 from core.model.operations import LeaseGrant, LeaseKeepAlive, Put, Range
+from net.event_loop.disk_space import DiskHooks
 from net.raft import room
 from net.raft.replicator import DiskState
 from tests.support.peer_world import PeerMember, PeerWorld
@@ -98,7 +99,7 @@ def test_it_fails_requests_at_once_proposes_none_of_them_later_and_resumes(
 ) -> None:
     hung, other = roles(world)[place], roles(world)[2]
     told: list[DiskState] = []
-    hung.driver.on_disk_state = lambda new, _: told.append(new)
+    hung.driver.space.hooks = DiskHooks(report_delay=lambda new, _: told.append(new))
     needy, modest, late = WatchStream(), WatchStream(), WatchStream()
     hung.given += [WatchOpened(needy, 0, True), WatchOpened(modest, 0, False)]
     hung.hangs = True

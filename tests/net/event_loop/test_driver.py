@@ -26,6 +26,7 @@ from core.model.operations import (
 )
 from core.mvcc.state import State
 from net.event_loop import proposals as packs_module
+from net.event_loop.disk_space import DiskHooks
 from net.event_loop.driver import DriverInput, Io, JobDone
 from net.event_loop.proposals import decode_entry
 from net.event_loop.store_buffer import Pace
@@ -151,7 +152,7 @@ def test_what_is_proposed_is_forgotten_once_it_is_answered(world: DriverWorld) -
     for token in range(20):
         world.settle(put(token, b"v"))
     driver = world.driver
-    held = ["_pending_syncs"] if driver._pending_syncs.waiting else []
+    held = ["_pending_syncs"] if driver.writer.syncs.waiting else []
     held += ["_outbox"] if driver._outbox.is_holding else []
     held += [name for name in ("_own", "_tokens", "waiting") if getattr(driver.proposals, name)]
     assert held == []
@@ -262,12 +263,12 @@ def fill(world: DriverWorld) -> list[object]:
 
 def test_a_full_disk_is_told_in_etcds_words(full: DriverWorld) -> None:
     given_up: list[int] = []
-    full.driver.on_disk_full = lambda: given_up.append(1)
+    full.driver.space.hooks = DiskHooks(lambda: given_up.append(1))
     answers = fill(full)
     assert answers[-1] == NO_SPACE
     assert answers[0] == PutAnswer(3, None)
     assert given_up == [1]
-    assert full.driver.disk_full
+    assert full.driver.space.is_full
     assert full.do(Put(b"k", b"v" * 9_000)) == NO_SPACE
     assert given_up == [1], "the reserve can be given up once"
 
@@ -286,7 +287,7 @@ def test_the_reserve_makes_room_for_the_alarm_and_for_deletes(full: DriverWorld)
         assert full.disk.faults.capacity_bytes is not None
         full.disk.faults.capacity_bytes += 256 << 10
 
-    full.driver.on_disk_full = give_up
+    full.driver.space.hooks = DiskHooks(give_up)
     fill(full)
     full.settle()
     assert full.ask(AlarmList()) == AlarmAnswer(full.node.state.revision, [(1, 1)])
@@ -294,7 +295,7 @@ def test_the_reserve_makes_room_for_the_alarm_and_for_deletes(full: DriverWorld)
     revision = full.node.state.revision
     assert getattr(full.do(DeleteRange(b"k")), "deleted", None) == 1
     assert full.do(Compact(revision)) is not None
-    full.driver.disk_full = False
+    full.driver.space.freed()
     full.do(AlarmSet(1, 1, raised=False))
     assert full.do(Put(b"k", b"again")) == PutAnswer(revision + 2, None)
     assert same(full.replayed(), full.node.state)
@@ -369,7 +370,7 @@ def test_nothing_is_stored_while_the_store_is_copied(world: DriverWorld) -> None
 def test_a_switch_is_done_when_its_frame_is_durable(world: DriverWorld) -> None:
     switched: list[int] = []
     index = world.node.state.applied_index
-    assert world.driver.append_switch(2, index, lambda: switched.append(1))
+    assert world.driver.writer.append_switch(2, index, lambda: switched.append(1))
     world.turn()
     assert switched == []
     world.synced()

@@ -10,6 +10,7 @@ from core.model.answers import DeleteAnswer, PutAnswer
 from core.model.errors import NO_SPACE
 from core.model.operations import AlarmSet, Command, DeleteRange, Put
 from core.mvcc.state import State
+from net.event_loop.disk_space import DiskHooks
 from tests.support.peer_world import PeerMember, PeerWorld
 
 pytestmark = pytest.mark.full
@@ -55,8 +56,9 @@ def states(world: PeerWorld) -> list[State]:
 def test_writes_go_on_while_a_followers_disk_is_full(world: PeerWorld) -> None:
     full, other = followers(world)
     said: list[str] = []
-    full.driver.on_standing_aside = lambda: said.append("aside")
-    full.driver.on_disk_full = lambda: said.append("gave up")
+    full.driver.space.hooks = DiskHooks(
+        lambda: said.append("gave up"), lambda: said.append("aside")
+    )
     world.disks[full.id].is_full = True
     for member in (world.leader(), other, full):
         answers = ask(member, *puts(40))
@@ -72,9 +74,9 @@ def test_with_room_again_it_writes_what_it_lacks_by_itself(world: PeerWorld) -> 
     full, _ = followers(world)
     world.disks[full.id].is_full = True
     ask(world.leader(), *puts(80))
-    assert full.driver.disk_full
+    assert full.driver.space.is_full
     world.disks[full.id].is_full = False
-    full.driver.disk_full = False
+    full.driver.space.freed()
     ask(world.leader(), *puts(1))
     world.run(500)
     driver, leader = full.driver, world.leader().driver
@@ -118,7 +120,7 @@ def test_a_member_starts_on_a_full_disk_and_the_others_go_on(world: PeerWorld) -
     assert [type(answer) for answer in answers] == [PutAnswer] * 20
     assert len({state.state_hash() for state in states(world)}) == 1
     assert [state.alarms for state in states(world)] == [set()] * 3
-    assert world.wholes[full.id].driver.disk_full
+    assert world.wholes[full.id].driver.space.is_full
 
 
 def test_without_a_majority_that_has_room_nospace_is_raised_and_deletes_go_on(
@@ -133,7 +135,7 @@ def test_without_a_majority_that_has_room_nospace_is_raised_and_deletes_go_on(
 
     for member in full:
         world.disks[member.id].is_full = True
-        member.driver.on_disk_full = lambda member=member: give_up(member)  # type: ignore[misc]
+        member.driver.space.hooks = DiskHooks(lambda member=member: give_up(member))
     leader = world.leader()
     ask(leader, *puts(80))
     world.run(5_000)
@@ -143,7 +145,7 @@ def test_without_a_majority_that_has_room_nospace_is_raised_and_deletes_go_on(
     (deleted,) = ask(leader, DeleteRange(b"k"))
     assert isinstance(deleted, DeleteAnswer)
     for member in full:
-        member.driver.disk_full = False
+        member.driver.space.freed()
         ask(leader, AlarmSet(member.id, 1, raised=False))
     assert [type(answer) for answer in ask(leader, *puts(1))] == [PutAnswer]
 

@@ -18,8 +18,7 @@ from tests.support.driver_world import CONFIG, DriverWorld, put
 
 @pytest.fixture
 def world(tmp_path):
-    made = DriverWorld(tmp_path).lead()
-    made.driver.sync_here = lambda _: made.noted.sync() is not None
+    made = DriverWorld(tmp_path, syncs_inline=True).lead()
     yield made
     made.close()
 
@@ -37,19 +36,12 @@ def test_a_large_write_is_left_to_the_thread(world) -> None:
     assert world.synced().replies == [Reply("a", PutAnswer(2, None))]
 
 
-def test_a_read_does_not_wait_for_the_sync_of_a_write(world) -> None:
-    io = world.turn(put("a", b"value"), QueryReceived("b", Range(b"k")))
-    assert [reply.token for reply in io.replies] == ["b"]
-    assert not world.noted.is_durable(b"value")
-
-
 @pytest.mark.parametrize("asked", [put("a", b"value"), QueryReceived("a", Range(b"k"))])
 def test_a_request_that_waited_for_the_election_needs_no_further_tick(tmp_path, asked) -> None:
     config = evolve(CONFIG, request_timeout_ms=7_000, election_timeout_ms=1_000)
-    with closing(DriverWorld(tmp_path, config=config)) as world:
-        world.driver.sync_here = lambda _: world.noted.sync() is not None
-        late, bounds = RaftConfig(1, alone_ms=100), LogBounds(members={1: True})
-        world.driver.engine = RaftEngine(late, bounds, base=(0, 0), entries=(), chance=Random(1))
+    late, bounds = RaftConfig(1, alone_ms=100), LogBounds(members={1: True})
+    engine = RaftEngine(late, bounds, base=(0, 0), entries=(), chance=Random(1))
+    with closing(DriverWorld(tmp_path, config=config, engine=engine, syncs_inline=True)) as world:
         assert world.turn(asked).replies == []
         io = world.turn(after_ms=100)
         assert world.driver.engine.role.is_leader
@@ -59,8 +51,8 @@ def test_a_request_that_waited_for_the_election_needs_no_further_tick(tmp_path, 
 
 
 def test_the_alarm_that_a_lone_write_causes_needs_no_further_tick(tmp_path) -> None:
-    with closing(DriverWorld(tmp_path, config=evolve(CONFIG, quota_bytes=2_500)).lead()) as world:
-        world.driver.sync_here = lambda _: world.noted.sync() is not None
+    config = evolve(CONFIG, quota_bytes=2_500)
+    with closing(DriverWorld(tmp_path, config=config, syncs_inline=True).lead()) as world:
         io = world.turn(put("a", bytes(1_000)), put("b", bytes(1_000)))
         assert [type(reply.answer) for reply in io.replies] == [PutAnswer, PutAnswer]
         while io.busy:

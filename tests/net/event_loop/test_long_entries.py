@@ -33,7 +33,7 @@ def test_the_engine_gets_only_what_all_members_accept(
     world = DriverWorld(tmp_path).lead()
     world.turn(Greeted(2, 2, counts=True, reads=reads))
     data = messages.encode(message)
-    world.driver._hear(PeerMessage(2, RAFT, data))
+    world.driver._receive(PeerMessage(2, RAFT, data))
     assert (Receive(2, data) in world.driver._raft_inputs) == is_taken
     assert messages.decode(data) == message
     world.close()

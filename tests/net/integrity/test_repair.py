@@ -183,7 +183,7 @@ def test_without_room_for_a_second_store_the_member_goes_on_and_waits() -> None:
     for number in range(3):
         member.do(Put(b"meanwhile", b"%d" % number))
         member.settle(5_000)
-    assert (member.driver.store.generation, member.driver.disk_full) == (1, False)
+    assert (member.driver.store.generation, member.driver.space.is_full) == (1, False)
     disk.faults.capacity_bytes = None
     member.settle(5_000)
     assert member.driver.store.generation == 2

@@ -16,12 +16,12 @@ from core.model.operations import (
     RoleAssign,
 )
 from net.disk import RealDisk
-from net.event_loop.driver import Synced
 from net.event_loop.driver_io import LeadershipTo
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from server.process.recover import Directory, open_member
+from sim.environment.manual_loop import ManualLoop
 from tests.support.mesh_world import CLUSTER, contact
 from tests.support.peer_world import PeerMember, PeerWorld
 
@@ -176,10 +176,7 @@ def test_a_directory_from_before_members_were_stored_goes_on_alone(tmp_path: Pat
     config = alone.driver.node.config
     where = Directory(RealDisk(), str(tmp_path / "m1"), str(tmp_path / "m1/journal"))
     old = open_member(where, config, Metrics(), SILENT, identity=Identity(CLUSTER, 1))
-    for now_ms in (60, 120):
-        if io := old.driver.turn(now_ms, []):
-            old.driver.journal.sync()
-            old.driver.turn(now_ms, [Synced(io.sync)])
+    ManualLoop(old.driver).settle(60)
     assert old.driver.engine.role.is_leader
     assert old.driver.node.state.members == {}
     old.close()

@@ -119,7 +119,7 @@ def test_a_handler_that_has_begun_to_change_shared_state_ends_the_member(world, 
 def test_an_event_that_cannot_be_rendered_ends_its_stream_alone(edge, world, monkeypatch):
     client, render = world.connect(), Encoder.watch
     bad, good = (client.watch(pb.WatchCreateRequest(key=b"k", watch_id=n)) for n in (1, 2))
-    monkeypatch.setattr("net.etcd.port.send_events", lambda due, *_: next(due, None))
+    monkeypatch.setattr("net.etcd.client_port.send_events", lambda due, *_: next(due, None))
     monkeypatch.setattr(Encoder, "watch", lambda e, m: raising() if m[1] == 1 else render(e, m))
     client.call(KV + "Put", put(b"k"))
     assert (client.streams[bad].status, len(client.watched(good))) == (INTERNAL, 2)

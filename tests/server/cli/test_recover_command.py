@@ -12,7 +12,6 @@ from core.model.operations import Put
 from core.node import NodeConfig
 from net.backup.snapshot import BUMP_REVISION
 from net.disk import DiskFull, RealDisk
-from net.event_loop.driver import Synced
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
@@ -21,6 +20,7 @@ from server.configuration.config import ConfigError
 from server.configuration.preflight import preflight
 from server.process.disaster_recovery import Places, finish, is_interrupted
 from server.process.recover import Directory, Opened, open_member
+from sim.environment.manual_loop import ManualLoop
 from tests.support.command import trine
 from tests.support.configured import configured
 
@@ -49,10 +49,7 @@ def opened(path: Path, *founders: Member) -> Opened:
 def put(member: Opened, *keys: bytes) -> None:
     driver = member.driver
     for inputs in ([], [CommandReceived("client", Put(key, b"v"), 10) for key in keys]):
-        pending: list[object] = list(inputs)
-        while (io := driver.turn(driver.node.now_ms + 60, pending)).sync:  # type: ignore[arg-type]  # by test
-            driver.journal.sync()
-            pending = [Synced(io.sync)]
+        ManualLoop(driver).settle(driver.node.now_ms + 60, *inputs)
 
 
 def lost(path: Path) -> Path:

@@ -5,7 +5,7 @@ from typing import cast
 
 import pytest
 
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import SILENT
 from net.peers.greeter import Greeter
 from net.transport.reactor import Reactor
@@ -23,7 +23,7 @@ def test_a_member_that_is_told_to_stop_does_not_restart(
 ) -> None:
     greeter = SimpleNamespace(refuses_clients=True, is_settled=False)
     port = cast(
-        ClientPort, SimpleNamespace(refuse_clients=lambda _: None, hand_over=lambda _: None)
+        MemberHandle, SimpleNamespace(refuse_clients=lambda _: None, hand_over=lambda _: None)
     )
     stopped: list[None] = []
     departures = Departures(

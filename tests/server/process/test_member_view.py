@@ -9,7 +9,7 @@ from core.model.members import Member, MemberRole
 from core.node import NodeConfig
 from net.disk import RealDisk
 from net.etcd.calls import Call
-from net.etcd.port import ClientPort
+from net.etcd.member_handle import MemberHandle
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
@@ -53,7 +53,7 @@ def test_a_joining_member_is_listed_as_a_stand_by(tmp_path: Path) -> None:
     member = opened(tmp_path)
     port = Asked()
     # Of a port only `ask` is used.
-    seen = MemberView(member, cast("ClientPort", port))
+    seen = MemberView(member, cast("MemberHandle", port))
     assert (seen.member_id, seen.cluster_id, seen.revision) == (0xA1, 0xCC, 1)
     assert (seen.leader, seen.term) == tuple(member.driver.engine.role)[1::-1]
     assert seen.members() == (

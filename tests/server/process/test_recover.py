@@ -13,7 +13,6 @@ from core.mvcc.state import drop_member
 from core.node import NodeConfig
 from net.backup.snapshot import restore
 from net.disk import DiskFull, DiskLocked, RealDisk
-from net.event_loop.driver import Synced
 from net.event_loop.founding import to_pack
 from net.journal import Journal
 from net.observe.metrics import Metrics
@@ -22,6 +21,7 @@ from net.store.batch import Identity
 from net.store.errors import StoreError
 from server.process.identity import cluster_id
 from server.process.recover import Directory, Opened, RefusedToStartError, open_member
+from sim.environment.manual_loop import ManualLoop
 
 CONFIG = NodeConfig(
     member_id=0,
@@ -40,16 +40,8 @@ def opened_at(path: Path) -> Opened:
 
 def turn(member: Opened, *inputs: object) -> list[object]:
     """Take turns until nothing is left to sync; return the answers."""
-    driver = member.driver
-    answers: list[object] = []
-    pending = list(inputs)
-    while True:
-        io = driver.turn(driver.node.now_ms + 60, pending)  # type: ignore[arg-type]  # by test
-        answers += [reply.answer for reply in io.replies]
-        if not io.sync:
-            return answers
-        driver.journal.sync()
-        pending = [Synced(io.sync)]
+    replies = ManualLoop(member.driver).settle(member.driver.node.now_ms + 60, *inputs)
+    return [reply.answer for reply in replies]
 
 
 def put(member: Opened, key: bytes) -> None:
@@ -283,6 +275,6 @@ def test_a_start_on_a_full_disk_deletes_the_reserve_and_knows_that_the_disk_is_f
 
     monkeypatch.setattr(Journal, "open", open_if_there_is_space)
     again = opened_at(tmp_path)
-    assert again.driver.disk_full
+    assert again.driver.space.is_full
     assert list(again.driver.node.state.index.live) == [b"/a"]
     again.close()

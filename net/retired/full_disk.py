@@ -1,17 +1,4 @@
-"""What a member does while its disk is full, and whether its store may be written.
-
-While the other voters are a majority, no write is refused:
-
-    1. The journal refuses a batch. The engine keeps its entries in memory. As leader it sends them
-       all the same, and commits them once a majority has them durably without this member.
-    2. As leader the member transfers leadership to a voter with disk space (`core.node`).
-    3. As follower it applies entries from memory and does not acknowledge them. With 16 MiB of
-       them it stops following (`net.raft.room`).
-
-The store waits, so that it is never ahead of the journal (INV-LOG-COVERS-STATE). If the quorum
-needs this member's disk, the reserve is released, NOSPACE is raised, and writes that add data are
-refused.
-"""
+"""The flags of a full disk in release 0.1.1. The driver has `net.event_loop.disk_space`."""
 
 from net.raft.replicator import DiskRoom, Replicator
 
@@ -20,7 +7,7 @@ AGAIN_MS = 500
 
 
 class FullDisk:
-    """Whether the disk is full, and what was done about it. Owned by the driver."""
+    """Whether the disk is full, and what was done about it."""
 
     __slots__ = (
         "_again_ms", "has_given_up", "is_full", "is_refusing", "is_reserve_gone", "was_full",
