@@ -168,6 +168,9 @@ def _disk_histogram() -> Histogram:
 class Metrics:
     """All metrics of one member. Fields without `_total` that end in no unit are gauges."""
 
+    raft_engine: str = attrs.field(default="own", kw_only=True)
+    """The label of `trine_raft_engine`."""
+
     # etcd_server_*
     has_leader: int = 0
     is_leader: int = 0

@@ -198,6 +198,7 @@ def announce(config: Config, log: Logger) -> None:
         etcd_api=ETCD_VERSION,
         python=platform.python_version(),
         wire=twins.wire(),
+        raft_engine=config.raft_engine,
         pid=os.getpid(),
         name=config.name,
         data_dir=config.data_dir,

@@ -163,6 +163,11 @@ class Config:
     logging: LogSettings
     notices: tuple[Notice, ...]
 
+    @property
+    def raft_engine(self) -> str:
+        """The value of `--raft-engine`."""
+        return "pysyncobj" if self.has_library_decide else "own"
+
 
 def configure(settings: Settings, *, host: str) -> Config:
     """Return the configuration for the settings. Raises ConfigError.

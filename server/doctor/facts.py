@@ -94,6 +94,8 @@ class Vitals(NamedTuple):
     refused: tuple[Refused, ...] = ()
     lost_writes: int = 0
     """Number of its folders with old files that may hold writes which the cluster lacks."""
+    raft_engine: str = ""
+    """Its `--raft-engine`; releases before 0.2.0 do not say."""
 
 
 class Member(NamedTuple):

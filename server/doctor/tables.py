@@ -20,6 +20,7 @@ MEMBER_COLUMNS: Final[dict[str, tuple[str, ...]]] = {
     "Clock": ("clock",),
     "Certs left": ("certificate",),
     "Slow calls": ("slow",),
+    "Raft": (),
 }
 """Each title, with the checks whose findings mark its cells."""
 USAGE_COLUMNS: Final = ("Prefix", "Size", "Keys", "Old versions", "Max versions")
@@ -88,6 +89,7 @@ def member_row(facts: Facts, member: Member) -> list[str]:
         f"{offset_s:+,} s" if offset_s else "in sync",
         "no TLS" if left_s is None else span_text(left_s) if left_s > 0 else "expired",
         f"{vitals.recent.slow_requests:,}",
+        vitals.raft_engine or NOTHING,
     ]
 
 

@@ -113,6 +113,7 @@ class Instruments:
             refuses_clients=bool(metrics.refuses_clients),
             refused=self._refused(),
             lost_writes=metrics.lost_writes,
+            raft_engine=self._config.raft_engine,
         )
 
     def _refused(self) -> tuple[Refused, ...]:

@@ -111,6 +111,7 @@ class Exposition(Collector):
             ("etcd_server_go_version", "server_go_version", f"python{platform.python_version()}"),
             ("trine_version", "version", TRINE_BUILD),
             ("trine_wire", "wire", wire()),
+            ("trine_raft_engine", "engine", self.metrics.raft_engine),
         ]
         if self.cluster_version is not None:
             minor = ".".join(self.cluster_version.split(".")[:2])

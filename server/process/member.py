@@ -100,7 +100,9 @@ async def _run(
     config: Config, log: Logger, ground: Platform, damaged: DamagedStarts
 ) -> int | Restart:
     """Serve once; return the exit code, or how the member restarts."""
-    metrics = Metrics(rpc=rpc_table(has_handling=config.metrics_extensive))
+    metrics = Metrics(
+        rpc=rpc_table(has_handling=config.metrics_extensive), raft_engine=config.raft_engine
+    )
     boundary = Boundary(log, metrics.internal_errors)
     sockets = ground.listen(config, log, boundary)
     try:
