@@ -295,6 +295,13 @@ MODULES: Final[Mapping[str, str]] = {
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "core.apply.auth": {"reform": "apply_auth_change"},
     "core.apply.packs": {"apply_usual": "core.retired.apply_usual"},
+    "core.cluster.incarnations": {
+        "Outlook": "LocalView",
+        "Met": "LastSeen",
+        "judge(outlook)": "view",
+        "judge(met)": "seen",
+        "tells_another_history(outlook)": "view",
+    },
     "core.cluster.peer_status": {"Contacts": "PeerStatus"},
     "core.cluster.pending_change": {
         "MembershipQueue.is_mute": "refuses_as_learner",
@@ -638,7 +645,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
 """For each module of today: the public names that were renamed in it, and what they are now.
 
 A name that moved to another module has that module's path before it. `Class.name` was an attribute
-or a method of that class, `Class(name)` a keyword of its constructor. If `Class.name` maps to a
+or a method of that class, `Class(name)` a keyword of a class or function. If `Class.name` maps to a
 path, the function or property there is its adapter, and is imported at its first use. If it maps
 to `.part.name`, it is now an attribute or a method of that part of the object.
 """
@@ -676,7 +683,7 @@ class _Moved(InspectLoader):
         self._spec = module.__spec__
         # Only programs that import old paths pay for this at each construction.
         for owner, renamed in _keywords(module, NAMES.get(self._path, {})).items():
-            if not issubclass(owner, tuple):
+            if isinstance(owner, type) and not issubclass(owner, tuple):
                 _accept_keywords(owner, "__init__", renamed)
         return module
 
@@ -727,7 +734,9 @@ class _Renamed(InspectLoader):
             else:
                 setattr(module, old, getattr(module, name))
         for kind, renamed in _keywords(module, self._names).items():
-            if issubclass(kind, tuple):  # Hot paths make them by `core.model.tuples.new`.
+            if not isinstance(kind, type):
+                _accept_keywords(module, kind.__name__, renamed)
+            elif issubclass(kind, tuple):  # Hot paths make them by `core.model.tuples.new`.
                 _accept_keywords(kind, "__new__", renamed)
                 _accept_keywords(kind, "_replace", renamed)
 
@@ -769,9 +778,9 @@ def _same_as(name: str) -> property:
     return property(attrgetter(name), change)
 
 
-def _keywords(module: ModuleType, names: Mapping[str, str]) -> dict[type, dict[str, str]]:
-    """Return the classes whose constructors have renamed keywords: old name -> new name."""
-    keywords: dict[type, dict[str, str]] = {}
+def _keywords(module: ModuleType, names: Mapping[str, str]) -> dict[Any, dict[str, str]]:
+    """Return the classes and functions that have renamed keywords: old name -> new name."""
+    keywords: dict[Any, dict[str, str]] = {}
     for old, new in names.items():
         if old.endswith(")"):
             owner, _, keyword = old[:-1].partition("(")
@@ -780,7 +789,7 @@ def _keywords(module: ModuleType, names: Mapping[str, str]) -> dict[type, dict[s
 
 
 def _accept_keywords(owner: Any, method: str, renamed: Mapping[str, str]) -> None:
-    """Let a method of a class also take keywords by their old names."""
+    """Let a method or function also take keywords by their old names."""
     begin = getattr(owner, method)
 
     @wraps(begin)

@@ -46,7 +46,7 @@ def revoke_removed(state: State) -> tuple[AuthChanged, ...]:
 
 
 def is_of_stranger(state: State, key: TrustedKey) -> bool:
-    """Whether a key names a member that the cluster does not have."""
+    """Whether a trusted key belongs to a member that is not in the member table."""
     return bool(key.member) and all(f"{each:x}" != key.member for each in state.members)
 
 

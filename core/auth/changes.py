@@ -200,7 +200,7 @@ def _revoke(auth: Auth, command: RoleRevokePermission) -> Changed | Failure:
 
 
 def _places(text: RoleText, key: bytes, range_end: bytes) -> list[int]:
-    """Return where a role has permissions for exactly these keys."""
+    """Return the positions of a role's permissions for exactly this key range."""
     known = text.role.permissions
     places = range(len(known))
     if text.is_sorted:

@@ -143,7 +143,7 @@ class RoleList(NamedTuple):
 
 
 class RootBarrier(NamedTuple):
-    """Answered when a linearizable read would be, if the user may do everything then."""
+    """A linearizable read without data, which fails unless the user has the role root."""
 
 
 AuthQuery: TypeAlias = AuthStatus | UserGet | UserList | RoleGet | RoleList | RootBarrier

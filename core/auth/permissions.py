@@ -109,7 +109,7 @@ def refusal(state: State, request: Command | Query) -> Failure | None:
 
 
 def root_refusal(auth: Auth, name: str) -> Failure | None:
-    """Return why a user is not one that may do everything; None if it is."""
+    """Return the error for a user without the role root; None for a user with it."""
     if not name:
         return USER_EMPTY
     user = auth.users.get(name)
@@ -119,7 +119,7 @@ def root_refusal(auth: Auth, name: str) -> Failure | None:
 
 
 def keyless_refusal(auth: Auth, who: Identity) -> Failure | None:
-    """Return why a user is refused whichever key it names; None if there is one that it may use."""
+    """Return the error for a user that may use no key at all; None for any other."""
     user = auth.users.get(who.name)
     if user is not None and (user.is_root or any(auth.rights(user))):
         return None
@@ -237,9 +237,9 @@ def _lease_refusal(
 
 
 def _doubtful_keys(auth: Auth, who: Identity, lease: Lease, *, writes: bool) -> Iterable[bytes]:
-    """Return keys of a lease that are all permitted only if all of its keys are.
+    """Return the keys of a lease that still need a check for this user.
 
-    Each key is looked at once for a user and an auth revision, not once for each put.
+    Each key is checked once for a user and an auth revision, not once for each put.
     """
     if len(lease.keys) < REMEMBERED_KEYS_MIN or who.auth_revision < auth.revision:
         return lease.keys

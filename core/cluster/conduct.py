@@ -11,13 +11,13 @@ left only for the successor that a committed entry names.
 from collections.abc import Set
 from enum import Enum, IntEnum, auto
 
-from core.cluster.incarnations import Claim, Outlook, Standing, Verdict, gives_way
+from core.cluster.incarnations import Claim, LocalView, Standing, Verdict, gives_way
 
 _OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
 
 
 class Doubt(IntEnum):
-    """What a greeting says against this member's directory; a higher number is graver."""
+    """Evidence from a greeting against this member's directory; a higher number is graver."""
 
     NONE = 0
     BESIDE = 1
@@ -32,7 +32,7 @@ class Doubt(IntEnum):
 
 
 class Conduct(Enum):
-    """How much of its work a member does."""
+    """Which of its tasks a member performs: serving clients, voting, accepting peers."""
 
     SERVES = auto()
     ASKS = auto()
@@ -49,7 +49,7 @@ class Conduct(Enum):
 
 
 class Step(Enum):
-    """Where a member goes on after a greeting."""
+    """Whether a member keeps its directory after a greeting, or restarts with another."""
 
     STAYS = auto()
     JOINS = auto()
@@ -59,7 +59,7 @@ class Step(Enum):
 
 
 def doubt_after(
-    before: Doubt, outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict
+    before: Doubt, view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict
 ) -> Doubt:
     """Return the doubt that one other member causes, after a greeting with it.
 
@@ -68,7 +68,7 @@ def doubt_after(
     """
     if claim.is_given_up:
         return Doubt.NONE
-    found = _doubt(outlook, claim, mine, theirs)
+    found = _doubt(view, claim, mine, theirs)
     if found is not Doubt.NONE:
         return max(before, found)
     # A member that lost its own disk since, or has not looked, does not clear an old copy.
@@ -76,13 +76,13 @@ def doubt_after(
     return before if before is Doubt.OUTDATED and not is_cleared else Doubt.NONE
 
 
-def _doubt(outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
-    own = outlook.own
-    if mine is Verdict.YIELDS or (theirs is Verdict.OUTDATED and mine not in _OTHER):
+def _doubt(view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
+    own = view.own
+    if mine is Verdict.SELF_OUTDATED or (theirs is Verdict.OUTDATED and mine not in _OTHER):
         return Doubt.OUTDATED
     if mine not in _OTHER and theirs not in _OTHER:
         return Doubt.NONE
-    if outlook.begins_alone:
+    if view.begins_alone:
         if claim.names_you[0] == own.incarnation:
             return Doubt.OUTDATED  # No new cluster: a copy from before the others joined.
         return Doubt.UNFIT if claim.has_leader or not own.has_writes else Doubt.BESIDE
@@ -127,18 +127,20 @@ def must_ask(own: Claim, others: Set[int], answered: Set[int], unreached: Set[in
 
 def is_answer(claim: Claim | None, theirs: Verdict) -> bool:
     """Whether a greeting ends the wait for that member: it knows the cluster, and has judged."""
-    return claim is None or (claim.standing != Standing.EMPTY and theirs is not Verdict.YIELDS)
+    return claim is None or (
+        claim.standing != Standing.EMPTY and theirs is not Verdict.SELF_OUTDATED
+    )
 
 
 def restrained(verdict: Verdict, conduct: Conduct, claim: Claim | None) -> Verdict:
-    """Return the verdict of a judge in this conduct: it may accept less than `judge` allows."""
+    """Turn COUNTS into AGAIN if the judge's conduct forbids this connection."""
     founds = claim is not None and claim.standing == Standing.FOUNDING
     is_closed = conduct is Conduct.ABSTAINS or (conduct is Conduct.ASKS and founds)
     return Verdict.AGAIN if verdict is Verdict.COUNTS and is_closed else verdict
 
 
 def step_after(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
-    """Return where a member goes on after a greeting that left it with `doubt`."""
+    """Return whether a member restarts after a greeting that left it with `doubt`."""
     is_other = mine in _OTHER or theirs in _OTHER
     is_replaced = own.successor != 0 and claim.names_you[0] == own.successor
     if is_replaced and (not is_other or gives_way(own, claim)):

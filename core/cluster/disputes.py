@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from core.cluster.incarnations import Claim, Outlook, Standing, Verdict, gives_way
+from core.cluster.incarnations import Claim, LocalView, Standing, Verdict, gives_way
 
 _OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
 
@@ -65,32 +65,32 @@ class Dispute(NamedTuple):
 
 
 def matter_of(
-    outlook: Outlook, claim: Claim, mine: Verdict, theirs: Verdict, *, they_replace: bool
+    view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict, *, they_replace: bool
 ) -> Matter | None:
-    """Return what an operator should know of a greeting; None if it takes its course.
+    """Return what an operator should know of a greeting; None if no action is needed.
 
     `they_replace`: whether the other member, as leader, replaces directories without consent.
     """
-    own = outlook.own
+    own = view.own
     if mine in _OTHER or theirs in _OTHER:
         if claim.is_blank:
             return None
         if gives_way(own, claim) and claim.has_leader:
             return _own_matter(own, they_replace=they_replace)
         if gives_way(claim, own) and own.leader:
-            return _other_matter(outlook, claim)
-        if outlook.begins_alone:
+            return _other_matter(view, claim)
+        if view.begins_alone:
             return Matter.BEGAN_ALONE
         return Matter.NO_LEADER if claim.began_alone else Matter.TWO_HISTORIES
-    if mine is Verdict.YIELDS or theirs is Verdict.OUTDATED or own.abstains:
+    if mine is Verdict.SELF_OUTDATED or theirs is Verdict.OUTDATED or own.abstains:
         return None if own.is_blank else _own_matter(own, they_replace=they_replace)
     if own.standing == Standing.EMPTY:
         needs = theirs is Verdict.WAITS and claim.leader and not (they_replace or own.is_given_up)
         return Matter.CONSENT if needs else None
     if mine is Verdict.OUTDATED or claim.abstains:
-        return _other_matter(outlook, claim)
-    if mine is Verdict.WAITS and claim.standing == Standing.EMPTY and not outlook.begins_alone:
-        matter = _other_matter(outlook, claim)
+        return _other_matter(view, claim)
+    if mine is Verdict.WAITS and claim.standing == Standing.EMPTY and not view.begins_alone:
+        matter = _other_matter(view, claim)
         return None if matter is Matter.OTHER_IS_OUTDATED else matter
     return None
 
@@ -99,8 +99,8 @@ def _own_matter(own: Claim, *, they_replace: bool) -> Matter:
     return Matter.OUTDATED if they_replace or own.is_given_up else Matter.CONSENT
 
 
-def _other_matter(outlook: Outlook, claim: Claim) -> Matter:
-    if not outlook.own.leader:
+def _other_matter(view: LocalView, claim: Claim) -> Matter:
+    if not view.own.leader:
         return Matter.NO_LEADER
-    may = outlook.replaces or claim.is_given_up or not outlook.leads
+    may = view.replaces or claim.is_given_up or not view.leads
     return Matter.OTHER_IS_OUTDATED if may else Matter.OTHER_NEEDS_CONSENT

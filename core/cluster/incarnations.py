@@ -25,7 +25,7 @@ from core.cluster.landmarks import Landmark, differ
 from core.model.members import Member
 
 LIVES_MAX = 256
-"""How many of its starts a member names in a greeting."""
+"""A greeting lists this many start ids. `kept_lives` chooses them."""
 
 NO_MEMBER = 0, 2**64 - 1
 """`Claim.names_you` of a sender whose member table lacks the receiver: it was removed, perhaps in
@@ -52,7 +52,7 @@ class Claim(NamedTuple):
 
     incarnation: int
     lives: Sequence[int]
-    """Numbers drawn at the starts of this directory, the newest last: see `kept_lives`."""
+    """The random ids of this directory's starts, the newest last: see `kept_lives`."""
     lineage: int = 0
     """0 for a cluster since it was founded; another number after each restore."""
     standing: int = Standing.SETTLED
@@ -77,7 +77,7 @@ class Claim(NamedTuple):
     landmarks: Sequence[Landmark] = ()
     """Committed entries of its log; the last is at `applied_index`."""
     knows_life: int = 0
-    """The start of the receiver that it has accepted last; 0 for none."""
+    """The receiver's start id that the sender accepted last; 0 for none."""
     has_writes: bool = True
     """False if the directory certainly holds nothing that a client wrote to it."""
     is_sole_voter: bool = False
@@ -105,7 +105,7 @@ class Claim(NamedTuple):
         return self.standing == Standing.FOUNDING and not self.applied_index
 
 
-class Met(NamedTuple):
+class LastSeen(NamedTuple):
     """What a member durably remembers of another that it accepted."""
 
     incarnation: int
@@ -122,8 +122,10 @@ class Verdict(IntEnum):
     """An old copy, or a directory that a committed entry has replaced."""
     IS_FORGOTTEN = 2
     """The name of OUTDATED in release 0.1.1."""
-    YIELDS = 3
+    SELF_OUTDATED = 3
     """The greeting shows that the judge's own directory is outdated."""
+    YIELDS = 3
+    """The name of SELF_OUTDATED in release 0.1.1."""
     OTHER_LINEAGE = 4
     """One of the two directories comes from a restore that the other does not come from."""
     TOO_OLD = 5
@@ -131,10 +133,10 @@ class Verdict(IntEnum):
     OTHER_HISTORY = 6
     """The two directories have committed different entries."""
     AGAIN = 7
-    """Nothing speaks against it, but the judge accepts no connection now."""
+    """The directory is valid, but the judge accepts no connection now."""
 
 
-class Outlook(NamedTuple):
+class LocalView(NamedTuple):
     """What the member that checks a greeting knows; "before" means before it sent its challenge."""
 
     members: Mapping[int, Member]
@@ -159,56 +161,56 @@ class Outlook(NamedTuple):
     """Whether, as leader, it replaces directories without an operator's consent."""
 
 
-def judge(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> Verdict:
+def judge(view: LocalView, peer: int, claim: Claim | None, seen: LastSeen | None) -> Verdict:
     """Return whether to accept a data directory as the member `peer`, which was not removed.
 
-    `claim` is None if the other member names no incarnation. `met`: what the judge remembered of it
-    before the challenge; None if it was never accepted.
+    `claim` is None if the other member names no incarnation. `seen`: what the judge remembered of
+    it before the challenge; None if it was never accepted.
     """
-    own = outlook.own
-    member = outlook.members.get(peer)
+    own = view.own
+    member = view.members.get(peer)
     named = 0 if member is None else member.incarnation
     if claim is None:
         # It cannot read the entry that names any directory, this member's own included.
         return Verdict.TOO_OLD if named or own.standing == Standing.SETTLED else Verdict.COUNTS
-    if own.is_blank and _founds_again(outlook, claim, met):
-        return Verdict.YIELDS
-    if is_other_history(outlook, member, claim):
+    if own.is_blank and _founds_again(view, claim, seen):
+        return Verdict.SELF_OUTDATED
+    if is_other_history(view, member, claim):
         return Verdict.OTHER_HISTORY
     if Standing.EMPTY not in (own.standing, claim.standing) and claim.lineage != own.lineage:
         return Verdict.OTHER_LINEAGE
-    if _is_old_copy(outlook, claim, met):
+    if _is_old_copy(view, claim, seen):
         return Verdict.OUTDATED
     if own.standing == Standing.EMPTY:
         # An empty peer has no log to send, and may be a voter that lost its disk. If this member
         # led later, it would count that peer's votes and acknowledgements.
         return Verdict.WAITS if claim.standing == Standing.EMPTY else Verdict.COUNTS
     if claim.standing == Standing.EMPTY:
-        return _judge_newcomer(member, claim, met)
+        return _judge_newcomer(member, claim, seen)
     if own.is_sole_voter and _has_gone_on_without(own, claim):
-        return Verdict.YIELDS
-    if outlook.replaced_at > outlook.applied_index and not _has_outlived(outlook, peer, claim):
+        return Verdict.SELF_OUTDATED
+    if view.replaced_at > view.applied_index and not _has_outlived(view, peer, claim):
         return Verdict.WAITS  # The entry that replaces it may be committed, or still be lost.
-    return _judge_name(outlook, member, claim, met)
+    return _judge_name(view, member, claim, seen)
 
 
-def applicant(outlook: Outlook, claim: Claim, verdict: Verdict) -> int:
+def applicant(view: LocalView, claim: Claim, verdict: Verdict) -> int:
     """Return the incarnation that may replace a directory after this verdict; 0 for none.
 
     Only a leader that has applied all earlier terms knows enough. INV-DATA-KEPT: a directory of
     another history is replaced only if it `gives_way`, and none by a leader that has less.
     """
-    own = outlook.own
-    if not (outlook.leads and own.applied_term == own.term):
+    own = view.own
+    if not (view.leads and own.applied_term == own.term):
         return 0
-    if not (outlook.replaces or claim.is_given_up):
+    if not (view.replaces or claim.is_given_up):
         return 0
     if verdict in (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE):
         return claim.successor if gives_way(claim, own) else 0
     if verdict is Verdict.WAITS and claim.standing == Standing.EMPTY:
         return claim.incarnation
     is_out = claim.abstains or verdict in (Verdict.WAITS, Verdict.OUTDATED)
-    return claim.successor if is_out and claim.applied_index <= outlook.applied_index else 0
+    return claim.successor if is_out and claim.applied_index <= view.applied_index else 0
 
 
 def gives_way(claim: Claim, other: Claim) -> bool:
@@ -232,23 +234,23 @@ def supersedes(member: Member | None, applied_index: int, claim: Claim) -> bool:
 
 
 def kept_lives(lives: Sequence[int], known: Collection[int], count: int = LIVES_MAX) -> list[int]:
-    """Return `count` starts at most, in order: those that others may know, and the newest.
+    """Return at most `count` start ids, in order: those that peers may know, and the newest.
 
-    So no number of starts makes a directory look like an old copy of itself.
+    A peer takes a directory for an old copy if it lacks the start id that the peer saw last.
     """
     newest_first = range(len(lives) - 1, -1, -1)
     by_worth = sorted(newest_first, key=lambda at: at != len(lives) - 1 and lives[at] not in known)
     return [lives[at] for at in sorted(by_worth[:count])]
 
 
-def tells_another_history(outlook: Outlook, claim: Claim) -> bool:
+def tells_another_history(view: LocalView, claim: Claim) -> bool:
     """Whether two logs of one cluster name the checking member in different entries.
 
     Founders that lose a disk before all of them have met can found their cluster twice. Both logs
     may then hold different entries with the same index and term, which Raft takes for equal.
     """
     return claim.standing >= Standing.UNNAMED and _is_named_otherwise(
-        outlook.own, claim.names_you, claim.applied_index
+        view.own, claim.names_you, claim.applied_index
     )
 
 
@@ -259,28 +261,28 @@ def _is_named_otherwise(one: Claim, naming: tuple[int, int], applied_index: int)
     return is_named and both_applied and naming != (one.incarnation, one.named_at)
 
 
-def _founds_again(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
+def _founds_again(view: LocalView, claim: Claim, seen: LastSeen | None) -> bool:
     """Whether a blank founder has met a member of a cluster that exists without its directory."""
-    own = outlook.own
+    own = view.own
     if claim.standing == Standing.EMPTY or claim.is_blank or claim.is_given_up:
         return False
-    if outlook.begins_alone or claim.lineage != own.lineage:
+    if view.begins_alone or claim.lineage != own.lineage:
         return True
     if claim.names_you[0] not in (0, own.incarnation):
         return True
     # Release 0.1.1 accepts no founder after the first election that it has not met before.
-    is_known = met is not None and met.incarnation == claim.incarnation
+    is_known = seen is not None and seen.incarnation == claim.incarnation
     return not claim.successor and claim.has_leader and not is_known
 
 
-def is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> bool:
+def is_other_history(view: LocalView, member: Member | None, claim: Claim) -> bool:
     """Whether both directories have committed entries that cannot be in one log."""
-    own = outlook.own
+    own = view.own
     # A member that had committed nothing of its own history may have taken the other since.
     is_led_alike = own.is_current and claim.is_current and claim.leader == own.leader
-    if outlook.is_foreign and not (is_led_alike and claim.term == own.term):
+    if view.is_foreign and not (is_led_alike and claim.term == own.term):
         return True
-    if outlook.begins_alone:
+    if view.begins_alone:
         return claim.standing >= Standing.UNNAMED
     if claim.began_alone:
         return own.standing >= Standing.UNNAMED
@@ -291,69 +293,71 @@ def is_other_history(outlook: Outlook, member: Member | None, claim: Claim) -> b
     naming = (0, 0) if member is None else (member.incarnation, member.named_at)
     return (
         differ(own.landmarks, claim.landmarks)
-        or tells_another_history(outlook, claim)
-        or _is_named_otherwise(claim, naming, outlook.applied_index)
+        or tells_another_history(view, claim)
+        or _is_named_otherwise(claim, naming, view.applied_index)
     )
 
 
-def _is_old_copy(outlook: Outlook, claim: Claim, met: Met | None) -> bool:
+def _is_old_copy(view: LocalView, claim: Claim, seen: LastSeen | None) -> bool:
     """Whether a directory has lost something that the judge knew of before its challenge."""
-    if claim.is_sole_voter and claim.last_index < outlook.committed:
+    if claim.is_sole_voter and claim.last_index < view.committed:
         return True  # Without its only voter a cluster commits nothing.
-    if met is not None and met.incarnation != claim.incarnation:
+    if seen is not None and seen.incarnation != claim.incarnation:
         return False  # Another directory than the one that acknowledged.
     # In a later term another leader may have truncated entries that this one never committed.
-    is_kept = claim.term <= outlook.term_before or claim.last_index < outlook.committed
-    if claim.last_index < outlook.acknowledged and is_kept:
+    is_kept = claim.term <= view.term_before or claim.last_index < view.committed
+    if claim.last_index < view.acknowledged and is_kept:
         return True
-    if met is None or met.life in claim.lives:
+    if seen is None or seen.life in claim.lives:
         return False
     # It lacks a start that this member saw. If a quorum has accepted it and it has caught up, it
     # has all that the cluster has, and a refusal would only cost a link.
-    return outlook.leads or not claim.is_current or claim.term < outlook.term_before
+    return view.leads or not claim.is_current or claim.term < view.term_before
 
 
 def _has_gone_on_without(own: Claim, claim: Claim) -> bool:
-    """Whether another member has what the cluster's only voter would have had to give it."""
+    """Whether a peer has entries or a leader that the only voter never gave it."""
     if claim.is_given_up:
         return False
     # In its own term the other may have missed the entry that left only one voter.
     return claim.applied_index > own.last_index or (claim.has_leader and claim.term > own.term)
 
 
-def _has_outlived(outlook: Outlook, peer: int, claim: Claim) -> bool:
-    """Whether a directory is named in a log that has decided the judge's entry that replaces it."""
+def _has_outlived(view: LocalView, peer: int, claim: Claim) -> bool:
+    """Whether the peer's log shows that the judge's pending replacement of it was dropped."""
     # Only a leader can truncate that entry, so the judge must not wait for its index there.
-    leads = claim.leader == peer and claim.applied_term == claim.term >= outlook.own.term
-    is_decided = leads or claim.applied_index >= outlook.replaced_at
+    leads = claim.leader == peer and claim.applied_term == claim.term >= view.own.term
+    is_decided = leads or claim.applied_index >= view.replaced_at
     return is_decided and claim.standing == Standing.SETTLED
 
 
-def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Verdict:
+def _judge_newcomer(member: Member | None, claim: Claim, seen: LastSeen | None) -> Verdict:
     """A joining member is accepted once the log names it; at once if it has no vote."""
     if member is None:
         return Verdict.WAITS
     if member.incarnation:
         return Verdict.COUNTS if member.incarnation == claim.incarnation else Verdict.WAITS
-    is_same = met is None or met.incarnation == claim.incarnation
+    is_same = seen is None or seen.incarnation == claim.incarnation
     return Verdict.COUNTS if is_same and not member.votes else Verdict.WAITS
 
 
-def _judge_name(outlook: Outlook, member: Member | None, claim: Claim, met: Met | None) -> Verdict:
+def _judge_name(
+    view: LocalView, member: Member | None, claim: Claim, seen: LastSeen | None
+) -> Verdict:
     """Compare a directory that has a log with the one that the judge knows as this member."""
     named = 0 if member is None else member.incarnation
     if named == claim.incarnation != 0:
         return Verdict.COUNTS  # The directory that replaced the last one may have applied nothing.
-    if claim.named_at > outlook.applied_index:
+    if claim.named_at > view.applied_index:
         # The cluster named it, in an entry that this member has not applied yet. After a restart
         # that can be any entry, so the checks for old copies come first.
         return Verdict.COUNTS
     is_founding = claim.standing == Standing.FOUNDING
-    if named or met is not None:
-        if not named and met is not None and met.incarnation == claim.incarnation:
+    if named or seen is not None:
+        if not named and seen is not None and seen.incarnation == claim.incarnation:
             return Verdict.COUNTS
     elif not (is_founding and member is not None and member.client_urls):
         return Verdict.COUNTS  # A founder that starts for the first time, or data of release 0.1.0.
     # An unnamed log may be that of a successor, whose entry neither member has applied yet.
-    is_certain = claim.standing != Standing.UNNAMED and outlook.own.standing != Standing.FOUNDING
+    is_certain = claim.standing != Standing.UNNAMED and view.own.standing != Standing.FOUNDING
     return Verdict.OUTDATED if is_certain else Verdict.WAITS

@@ -91,15 +91,19 @@ class MembershipQueue:
     def keep(self, standing: Leadership) -> list[Reply]:
         """Publish this member's attributes, keep roles, and continue the queue; return answers."""
         state = standing.state
-        if (standing.leading_term or standing.leader) and (news := self._news(state)):
-            self._order(OWN, news, None)
+        if (standing.leading_term or standing.leader) and (
+            publish := self._attributes_to_publish(state)
+        ):
+            self._order(OWN, publish, None)
         replies: list[Reply] = []
-        if standing.may_order and (command := self._naming(state) or self._assignment(state)):
+        if standing.may_order and (
+            command := self._next_identification(state) or self._assignment(state)
+        ):
             replies = self.ask(OWN, command, standing)
         return [*replies, *self.propose_next(standing), *self._overdue()]
 
     def refused(self, sequence: int) -> Failure:
-        """Return the answer to a refused proposal; for a membership change it is etcd's."""
+        """Return the error for a refused proposal. A membership change gets etcd's error."""
         return errors.UNHEALTHY if sequence == self.under_way else errors.NO_LEADER
 
     def decided(self, sequence: int) -> None:
@@ -153,7 +157,9 @@ class MembershipQueue:
         0 if no voter is connected. One that stops, or whose disk is full, is the last choice.
         """
         others, leaving = self._other_voters(state), self._leaving()
-        return self._steadiest([e for e in others if e not in leaving]) or self._steadiest(others)
+        return self._longest_connected(
+            [e for e in others if e not in leaving]
+        ) or self._longest_connected(others)
 
     def successor_with_room(self, state: State) -> int:
         """Return which member should lead in place of this one, whose disk is full; 0 for none.
@@ -161,14 +167,14 @@ class MembershipQueue:
         The others must form a majority without it, else the next leader needs this disk as well.
         """
         others = self._other_voters(state)
-        able = [each for each in others if self.contacts.is_in_sync(each)]
-        return self._steadiest(able) if len(able) > (len(others) + 1) // 2 else 0
+        in_sync = [each for each in others if self.contacts.is_in_sync(each)]
+        return self._longest_connected(in_sync) if len(in_sync) > (len(others) + 1) // 2 else 0
 
     def _other_voters(self, state: State) -> list[int]:
         own = self._config.member_id
         return [each.id for each in state.members.values() if each.votes and each.id != own]
 
-    def _steadiest(self, voters: Sequence[int]) -> int:
+    def _longest_connected(self, voters: Sequence[int]) -> int:
         """Return the voter with the oldest connection; voters with disk space come first."""
         contacts = self.contacts
         found = [
@@ -214,7 +220,7 @@ class MembershipQueue:
         """Return when the next tick has something to do, in ms; `leading_term`: 0 unless leader."""
         if leading_term and (self._queue or len(state.members) > 1):
             return self._roles_at_ms
-        if self._is_news(state):
+        if self._must_publish(state):
             return self._publish_at_ms
         return None
 
@@ -223,7 +229,7 @@ class MembershipQueue:
         self.under_way = 0
         replies = [Reply(each.token, errors.NO_LEADER) for each in self._queue]
         self._queue.clear()
-        return _heard(replies)
+        return _for_clients(replies)
 
     def propose_next(self, standing: Leadership) -> list[Reply]:
         """Propose the next valid change once the one before is applied; return answers."""
@@ -245,7 +251,7 @@ class MembershipQueue:
             self.under_way = self._order(token, command, change_of(state.members, command))
             if first is not None:
                 self._queue.appendleft(asked)
-        return _heard(replies)
+        return _for_clients(replies)
 
     def _is_leave(self, token: object, command: MembersChange) -> bool:
         """Whether a change is the request of a member that stops, where roles are automatic."""
@@ -276,20 +282,20 @@ class MembershipQueue:
         replies: list[Reply] = []
         while limit_ms and self._queue and self.now_ms - self._queue[0].since_ms >= limit_ms:
             replies.append(Reply(self._queue.popleft().token, errors.TIMED_OUT))
-        return _heard(replies)
+        return _for_clients(replies)
 
-    def _is_news(self, state: State) -> bool:
+    def _must_publish(self, state: State) -> bool:
         """Whether the member table lacks this member's name, client URLs or failure domain."""
         config = self._config
         known = state.members.get(config.member_id)
         if known is None or not config.name:
             return False
-        told = (known.name, known.client_urls, known.failure_domain)
-        return told != (config.name, config.client_urls, config.failure_domain)
+        published = (known.name, known.client_urls, known.failure_domain)
+        return published != (config.name, config.client_urls, config.failure_domain)
 
-    def _news(self, state: State) -> MemberPublish | None:
+    def _attributes_to_publish(self, state: State) -> MemberPublish | None:
         """Return the attributes to publish, at most every 5 s while the table lacks them."""
-        if self.now_ms < self._publish_at_ms or not self._is_news(state):
+        if self.now_ms < self._publish_at_ms or not self._must_publish(state):
             return None
         self._publish_at_ms = self.now_ms + PUBLISH_AGAIN_MS
         config = self._config
@@ -297,7 +303,7 @@ class MembershipQueue:
             config.member_id, config.name, config.client_urls, config.failure_domain
         )
 
-    def _naming(self, state: State) -> MemberIdentify | None:
+    def _next_identification(self, state: State) -> MemberIdentify | None:
         """Return the incarnation that the leader should enter into the member table next.
 
         Releases that cannot read such an entry must not get one: the first waits until every
@@ -350,6 +356,6 @@ class MembershipQueue:
         return next_assignment(self._view(state), config.voters_wanted, config.stand_bys_wanted)
 
 
-def _heard(replies: list[Reply]) -> list[Reply]:
+def _for_clients(replies: list[Reply]) -> list[Reply]:
     """Return the answers that clients wait for."""
     return [each for each in replies if each.token is not OWN]

@@ -18,7 +18,7 @@ class HeldBack(NamedTuple):
 
 
 def held_back(state: State, contacts: PeerStatus, now_ms: int) -> HeldBack | None:
-    """Return who waits for whose upgrade, as far as this member's connections show."""
+    """Return the members that cannot join until others are upgraded; None if there are none."""
     ids = sorted(state.members)
     if any(each.incarnation for each in state.members.values()):
         return None

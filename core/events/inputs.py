@@ -71,7 +71,7 @@ class DiskRoom(NamedTuple):
 
 
 class StandsAside(NamedTuple):
-    """This member cannot follow the log for now, though the others go on; or it can again."""
+    """This member cannot keep up with the log while the others go on, or it can again."""
 
     is_aside: bool
 

@@ -101,7 +101,7 @@ class LeaseTimeToLiveAnswer(NamedTuple):
 
 
 class EncodedIds(list[int]):
-    """Many lease ids with their wire form, which would take too long to make in one turn."""
+    """Many lease ids with their wire form, which was encoded in slices over several turns."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -83,7 +83,8 @@ _OPERAND_TO_KEY = Struct(">qBqBII")
 """The compare's operand, then kind and fields of the put that follows."""
 
 LONG_ENTRY_KIND = 65
-"""No command has this kind. A member that reads it accepts a command above `PACK_BYTES_MAX`."""
+"""A capability, not a command: a member that reads this kind accepts entries above
+`PACK_BYTES_MAX`."""
 NEWEST_KIND = LONG_ENTRY_KIND
 """The newest kind of command that this build reads. Members tell it each other: no kind enters the
 log before all of them read it."""

@@ -19,12 +19,13 @@ TURN_WORK_MAX = 65_536
 """Work of costly requests under way at which further ones wait: about 0.1 s. It is also 64 MiB of
 values that `ignore_value` stores once more, which the quota sees only when they are applied."""
 LONG_WORK_MIN = 3 * TURN_WORK_MAX
-"""Work of one request after which the next costly one waits a tick, for other clients' writes."""
+"""After a request with this much work, the next costly one waits a tick, so that other writes
+pass."""
 PART_WORK = 16
 """The work of a compare or an operation. That of a visited key, and of a copied KiB, is 1."""
 POSTPONED_BYTES_MAX = 256 << 20
 POSTPONED_MS_MAX = 7_000
-"""Memory and time for which costly requests wait; then they are refused: "too many requests"."""
+"""Postponed requests beyond this memory or time are refused: "too many requests"."""
 ANSWER_BYTES_MAX = (1 << 31) - 1
 """The longest message that etcd sends."""
 REQUEST_BYTES_MAX = 1_572_864
@@ -54,7 +55,8 @@ MEMBER_URLS_MAX = 256
 MEMBER_TEXT_CHARS_MAX = 65_536
 """Name and URLs of a member together. Each change of members stores and returns all of them."""
 ALARMS_MAX = 1_024
-"""Clients raise no further alarm: each change of one stores all, and each command looks at all."""
+"""Most alarms that clients may raise. Each change stores all alarms, and each command checks
+all."""
 AUTH_ROW_BYTES_MAX = 8 << 20
 """The stored text of one role or user: some 100,000 permissions. Each change hashes all of it."""
 
@@ -81,7 +83,7 @@ SCRUB_SLICE_REVISIONS = 500
 """Changes whose older versions one slice frees."""
 HASH_SLICE_KEYS = 400
 HASH_SLICE_BYTES = 1 << 20
-"""A slice of HashKV ends at either: 3 ms."""
+"""A slice of HashKV ends at this many keys or bytes, whichever comes first: 3 ms."""
 LISTING_SLICE_KEYS = 500
 """A range with more keys is read in slices of this many: 0.5 to 3 ms each at 1M keys of 1 KiB."""
 STREAM_CHUNK_BYTES = 1_572_864

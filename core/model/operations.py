@@ -310,7 +310,7 @@ class RangeStream(NamedTuple):
 
 
 class Barrier(NamedTuple):
-    """Answered when a linearizable read would be."""
+    """A linearizable read without data."""
 
 
 PlainQuery: TypeAlias = (

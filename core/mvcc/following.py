@@ -29,7 +29,7 @@ class Reported(NamedTuple):
 
 
 class Ending(NamedTuple):
-    """What no watch event tells, as of the source's last revision."""
+    """The source's leases and compact revision at its last revision: watch events lack them."""
 
     leases: Mapping[int, int]
     """Granted TTL in seconds, by id."""
@@ -49,12 +49,12 @@ class Following:
         self._attached: dict[bytes, int] = {}
 
     def copied(self, rows: Iterable[Row]) -> None:
-        """Take note of rows of the copy."""
+        """Record rows of the initial copy."""
         for row in rows:
             self._enter(row)
 
     def begin(self, revision: int) -> None:
-        """The copy is whole, and ends at this revision."""
+        """Record that the initial copy is complete, and ends at this revision."""
         self.revision, self._sub = revision, -1
 
     def rows(self, changes: Iterable[Reported]) -> list[Row]:

@@ -160,7 +160,7 @@ class _Loader:
         self._special: dict[bytes, None] = {}
         """Keys whose newest version may be a tombstone, or have a lease."""
         self._left_changes = 0
-        """How many changes the making of deltas stays behind."""
+        """Deltas are made for all but this many of the newest changes."""
 
     def take(self, rows: Sequence[Row]) -> None:
         """Process one chunk: at once if all its keys are new, else row by row."""
@@ -181,7 +181,7 @@ class _Loader:
         self._live_hash += sign * totals.hash_sum
 
     def _make_deltas(self, logged: int) -> None:
-        """Follow the rows, so that a start never holds a long history in full."""
+        """Make deltas while loading, so that a start never holds a long history in full."""
         state = self._state
         if self._bytes <= superseded.RULE.loaded_bytes:
             self._left_changes = state.changes.count_from(0)
@@ -295,7 +295,7 @@ class _Loader:
         special = map(self._newest.__getitem__, self._special)
         while newest := list(islice(special, _SLICE)):
             self._count([version for version in newest if not version.version], -1)
-            dead_keys += self._part_from_the_dead(newest)
+            dead_keys += self._remove_tombstones(newest)
             for version in filter(_lease, newest):
                 self._attach(version)
             yield
@@ -308,7 +308,7 @@ class _Loader:
         for number in self.dead if state.subs else ():
             state.subs.pop(number, None)
 
-    def _part_from_the_dead(self, versions: list[Version]) -> list[bytes]:
+    def _remove_tombstones(self, versions: list[Version]) -> list[bytes]:
         """Remove tombstones from the newest versions; return keys whose tombstones must stay."""
         dead_keys: list[bytes] = []
         for version in versions:

@@ -29,13 +29,13 @@ NOT_COMPACTED = -1
 
 @define
 class LeaseChecks:
-    """What users were found to be permitted with the keys of a lease, at one auth revision."""
+    """Cached results of permission checks on the keys of a lease, for one auth revision."""
 
     auth_revision: int
     passed: dict[tuple[str, bool], int] = field(factory=dict[tuple[str, bool], int])
-    """By user and whether it writes: the lease's `attached_count` when all keys were permitted."""
+    """By (user, is a write): the lease's `attached_count` when all its keys were last permitted."""
     failed: dict[tuple[str, bool], bytes] = field(factory=dict[tuple[str, bool], bytes])
-    """By the same: a key that was not."""
+    """By (user, is a write): a key that was refused."""
 
 
 @define
@@ -92,7 +92,7 @@ class State:
     scrubbed_change: tuple[int, int] = field(default=(0, 0), init=False, eq=False)
     """Revision and number of the change at which a slice ended within the compact revision."""
     deltas: DeltaCursor = field(factory=DeltaCursor, init=False, eq=False)
-    """How far superseded versions are deltas. Differs between members."""
+    """The progress of turning superseded versions into deltas. Differs between members."""
 
     def state_hash(self) -> int:
         """Return a 64-bit hash of live rows, leases, members, users, history, and compact revision.

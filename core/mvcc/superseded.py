@@ -25,27 +25,29 @@ class Rule(NamedTuple):
     """Which versions become deltas, and when."""
 
     recent_changes: int = 1024
-    """What the newest changes replaced stays whole: slow watchers and paged lists read it."""
+    """The versions that this many newest changes replaced stay whole: slow watchers and paged lists
+    read them."""
     waiting_changes: int = 256
     """A slice begins once so many changes wait."""
     slice_changes: int = 512
-    """It takes this many at most, or"""
+    """Most changes of one slice."""
     slice_bytes: int = 512 << 10
-    """this many bytes."""
+    """Most bytes of one slice."""
     loaded_bytes: int = 128 << 20
-    """A start leaves so much history to the running member, so that it serves sooner."""
+    """A start loads this much history without making deltas, so that the member serves sooner."""
     value_bytes_min: int = 256
     match_bytes: int = 16
     percent_max: int = 25
     """The size of a delta at most, as a share of its version."""
     skipped_slices: int = 15
-    """Left out after a slice that saved little, as with encrypted values:"""
+    """How many slices are skipped after one that saved little, as with encrypted values."""
     saved_percent_min: int = 10
-    """less than this share of its bytes became deltas."""
+    """A slice saved little if less than this share of its bytes became deltas."""
     burst_changes: int = 32
-    """A pack with so many changes shows that clients wait for the processor. Then deltas stay"""
+    """A pack with this many changes is a burst: clients wait for the processor."""
     burst_bytes: int = 64 << 20
-    """about so many bytes behind, until a tick finds that no such pack has come since the last."""
+    """During a burst deltas lag by about this many bytes, until a tick passes without such a
+    pack."""
 
 
 RULE = Rule()
@@ -104,9 +106,9 @@ class DeltaCursor:
 
     def __init__(self) -> None:
         self._revision = self._number = 0
-        """Of the last change that is done."""
+        """The revision of the last change that was processed."""
         self.due_at = RULE.recent_changes + RULE.waiting_changes
-        """The number of the newest change from which on `step` has work."""
+        """`step` has work once the state's `change_count` reaches this number."""
         self._postponed = 0
         """How many more changes wait, during a burst."""
         self._is_busy = False

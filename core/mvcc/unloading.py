@@ -22,7 +22,7 @@ from core.mvcc.state import HASH_MASK, State
 
 ROWS_MAX = 1024
 BYTES_MAX = 1 << 20
-"""A chunk of rows ends at either bound."""
+"""A chunk ends at this many rows or bytes, whichever comes first."""
 _SLICE = 8192
 _SHELF_BITS = 12
 """Versions are sorted in groups of 4,096 numbers: one sort of all would block for a second."""

@@ -29,7 +29,7 @@ _number = attrgetter("number")
 
 @define
 class Count:
-    """What some keys take."""
+    """The number and size of some keys and their versions."""
 
     keys: int = 0
     old_versions: int = 0
@@ -42,7 +42,7 @@ class Count:
 
 @define
 class Usage:
-    """What the keys of a range take."""
+    """The number and size of the keys of a range, in total and by prefix."""
 
     total: Count = field(factory=Count)
     prefixes: dict[bytes, Count] = field(factory=dict[bytes, Count])

@@ -1,8 +1,8 @@
-"""Bounds what an admitted command becomes: the work of applying it, and the rows that it grows.
+"""Limits the cost of a command: the work of applying it, and the size of the rows that it grows.
 
-These limits hold at the member that a client asks, against the state that it has. They cannot hold
-in log order, where members of all releases must do the same. So they also count what this member
-has proposed and not yet applied, and leave room for what the others have.
+The member that a client asks checks these limits against its own state. They cannot be checked when
+the command is applied, because members of all releases must apply the log alike. So the checks also
+count this member's pending proposals, and leave room for those of the others.
 """
 
 from collections import deque
@@ -42,9 +42,9 @@ from core.mvcc.weight import is_light, is_too_heavy, work_of
 from core.requests.pacing import Pacer
 
 _LINE_BYTES = 16
-"""What a line of a role or user has beside its names and keys."""
+"""The bytes of one line in a role's or user's row, without its names and keys."""
 _NEVER_REFUSED = frozenset((DeleteRange, LeaseGrant, LeaseRevoke))
-"""Frequent commands to which `Admission` has no objection."""
+"""Frequent commands that `Admission` never refuses."""
 _command: Callable[[CommandReceived], Command] = itemgetter(1)
 
 
@@ -115,7 +115,7 @@ class Admission:
         self._grants = _UnderWay(waiting)
         self.writes = Pacer[CommandReceived](waiting)
         self.reads = Pacer[QueryReceived]()
-        """A line of their own: a member without a quorum still answers serializable reads."""
+        """A separate queue: a member without a quorum still answers serializable reads."""
 
     def postpones_write(self, token: object, command: Command, now_ms: int) -> bool:
         """Whether a command that is not harmless has to wait for `writes` to release it."""
@@ -140,7 +140,7 @@ class Admission:
         return self.writes.is_due() or self.reads.is_due()
 
     def tick(self, now_ms: int) -> list[Reply]:
-        """Let time pass; return the `refusals`."""
+        """Count one tick of each queue's rest; return the `refusals`."""
         self.writes.tick()
         self.reads.tick()
         return self.refusals(now_ms)

@@ -31,7 +31,7 @@ class _Postponed(NamedTuple, Generic[R]):
 
 
 class Pacer(Generic[R]):
-    """One line of requests. Work is in the unit of `core.mvcc.weight.work_of`."""
+    """One queue of costly requests. Work is in the unit of `core.mvcc.weight.work_of`."""
 
     __slots__ = (
         "_is_releasing", "_line_bytes", "_proposed_work", "_rest_ticks", "_waiting", "line",
@@ -41,7 +41,7 @@ class Pacer(Generic[R]):
     def __init__(self, waiting: Container[int] = ()) -> None:
         """`waiting`: the sequence numbers of this member's proposals without an outcome."""
         self.proposed: dict[int, int] = {}
-        """The work of proposals by sequence number; it has all that are under way."""
+        """The work of proposals by sequence number: all pending ones, and some that have ended."""
         self._waiting = waiting
         self._proposed_work = 0
         self.turn_work = 0
@@ -74,25 +74,25 @@ class Pacer(Generic[R]):
             self.proposed[sequence] = work
 
     def release(self) -> Iterator[R]:
-        """Yield the requests of a new turn. The caller takes in each anew, before the next."""
+        """Yield the requests that may begin in a new turn. The caller starts each in order."""
         self.turn_work, self._is_releasing = 0, True
         while self.line and self._has_room(self.turn_work):
-            yield self._left(self.line.popleft())
+            yield self._dequeued(self.line.popleft())
         self._is_releasing = False
 
     def tick(self) -> None:
-        """Let a rest go on."""
+        """Count one tick of the rest after a long request."""
         self._rest_ticks = max(0, self._rest_ticks - 1)
 
     def refusals(self, now_ms: int) -> Iterator[Reply]:
         """Answer the requests that have waited too long, and the newest beyond the memory."""
         line = self.line
         while line and now_ms - line[0].since_ms >= POSTPONED_MS_MAX:
-            yield Reply(self._left(line.popleft()).token, TOO_MANY_REQUESTS)
+            yield Reply(self._dequeued(line.popleft()).token, TOO_MANY_REQUESTS)
         while self._line_bytes > POSTPONED_BYTES_MAX:
-            yield Reply(self._left(line.pop()).token, TOO_MANY_REQUESTS)
+            yield Reply(self._dequeued(line.pop()).token, TOO_MANY_REQUESTS)
 
-    def _left(self, postponed: _Postponed[R]) -> R:
+    def _dequeued(self, postponed: _Postponed[R]) -> R:
         self._line_bytes -= postponed.size_bytes
         return postponed.request
 

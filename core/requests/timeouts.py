@@ -24,7 +24,7 @@ class RequestTimeouts:
     """Records when requests were made, and when the leader was lost. A limit of 0: none."""
 
     __slots__ = (
-        "_aside_ms", "_election_ms", "_leaderless_ms", "_looked_ms", "_marks", "_request_ms",
+        "_aside_ms", "_election_ms", "_leaderless_ms", "_marked_ms", "_marks", "_request_ms",
     )  # fmt: skip
 
     def __init__(self, *, request_ms: int, election_ms: int) -> None:
@@ -33,12 +33,12 @@ class RequestTimeouts:
         self._marks: deque[tuple[int, TimedOut]] = deque()
         self._leaderless_ms: int | None = 0
         self._aside_ms: int | None = None
-        self._looked_ms = -1
+        self._marked_ms = -1
         """Time of the last call of `mark`: what was due by then has been handled."""
 
     def mark(self, now_ms: int, asked: TimedOut) -> None:
         """Record the newest request numbers; call `overdue` and `is_leaderless` afterwards."""
-        self._looked_ms = now_ms
+        self._marked_ms = now_ms
         if self._request_ms and (not self._marks or self._marks[-1][1] != asked):
             self._marks.append((now_ms, asked))
 
@@ -84,6 +84,6 @@ class RequestTimeouts:
         if self._leaderless_ms is not None and self._election_ms:
             ends = self._leaderless_ms + self._election_ms * NO_LEADER_ELECTIONS
             # Later this was handled already: a new stream that needs a leader is refused at once.
-            if ends > self._looked_ms and (due is None or ends < due):
+            if ends > self._marked_ms and (due is None or ends < due):
                 due = ends
         return due

@@ -68,42 +68,42 @@ class Series:
         self._among = among
 
     def start(self) -> None:
-        """Take the first steps."""
-        self._go_on(lambda: next(self._steps))
+        """Run the call until it first has to wait."""
+        self._run_steps(lambda: next(self._steps))
 
     def cancelled(self) -> None:
         """Note that the client has gone: clean up now, or after the answer that is awaited."""
         self._is_gone = True
         if self._is_waiting:
             self._is_waiting = False
-            self._go_on(self._tell_gone)
+            self._run_steps(self._throw_gone)
 
     def abort(self) -> None:
         """End the call with an internal error, and clean up as far as its steps still can."""
         self._call.abort()
         self._is_gone, self._is_waiting = True, False
         if self._asked is None or self._asked.over:
-            self._go_on(self._tell_gone)
+            self._run_steps(self._throw_gone)
 
     def answered(self, answer: Message | Failure) -> None:
         """Go on with the response to a request."""
         if isinstance(answer, Failure):
             error = RefusedError(answer)
-            self._go_on(lambda: self._steps.throw(error))
+            self._run_steps(lambda: self._steps.throw(error))
         else:
-            self._go_on(lambda: self._steps.send(answer))
+            self._run_steps(lambda: self._steps.send(answer))
 
     def watched(self, message: pb.WatchResponse) -> None:
         """Go on with a message of the watch, or keep it until it is asked for."""
         self._messages.append(message)
         if self._is_waiting:
             self._is_waiting = False
-            self._go_on(lambda: self._steps.send(self._messages.popleft()))
+            self._run_steps(lambda: self._steps.send(self._messages.popleft()))
 
-    def _tell_gone(self) -> Step:
+    def _throw_gone(self) -> Step:
         return self._steps.throw(GoneError())
 
-    def _go_on(self, resume: Callable[[], Step] | None) -> None:
+    def _run_steps(self, resume: Callable[[], Step] | None) -> None:
         """Take steps until one has to wait."""
         while resume is not None:
             try:
@@ -117,9 +117,9 @@ class Series:
             except GoneError:
                 self._end(None)
                 return
-            resume = self._taken(step)
+            resume = self._take_step(step)
 
-    def _taken(self, step: Step) -> Callable[[], Step] | None:
+    def _take_step(self, step: Step) -> Callable[[], Step] | None:
         """Take one step; return how to resume, or None if its result comes later."""
         if isinstance(step, Ask):
             token = self._asked = _Asked(self, self._call, step)
@@ -130,9 +130,9 @@ class Series:
             self._watch = _Waiting(self, self._call)
             self._services.open_watch(self._watch, _create(step).SerializeToString())
         elif self._is_gone:
-            return self._tell_gone
+            return self._throw_gone
         elif isinstance(step, Tell):
-            self._tell(step.response.SerializeToString())
+            self._send(step.response.SerializeToString())
         elif self._messages:
             return lambda: self._steps.send(self._messages.popleft())
         else:
@@ -140,7 +140,7 @@ class Series:
             return None
         return lambda: next(self._steps)
 
-    def _tell(self, message: bytes) -> None:
+    def _send(self, message: bytes) -> None:
         call = self._call
         if isinstance(call, StreamCall):
             call.metrics.sent += 1

@@ -93,7 +93,7 @@ class Credentials:
         return Identity(name, self._node.state.auth.revision)
 
     def refusal(self, who: Identity, *, is_root: bool) -> Failure | None:
-        """Return why a user gets no answer of this member alone; None if it does."""
+        """Return why a user may not call a method that bypasses the core; None if it may."""
         if is_root:
             return root_refusal(self._node.state.auth, who.name)
         return None if who.name else USER_EMPTY

@@ -28,7 +28,7 @@ from net.etcd.jwt_settings import JwtSettings
 
 VERIFY_ONLY = Failure(UNKNOWN, "auth: token signing attempted with verify-only key")
 KNOWN_MAX = 1_000
-"""Tokens whose signature is not checked again."""
+"""How many verified tokens are cached."""
 HEADER_BRACKETS_MAX = 32
 """The header is parsed before the signature is checked, by recursion. It needs one bracket."""
 _REVISION_MAX = (1 << 64) - 1
@@ -42,7 +42,7 @@ _SIGNATURE_ONLY: Options = {
     "verify_exp": False, "verify_nbf": False, "verify_iat": False, "verify_aud": False,
     "verify_iss": False, "verify_sub": False, "verify_jti": False,
 }  # fmt: skip
-"""The claims that count are checked here, by the clock that was given."""
+"""The library checks only the signature. `JwtTokens` checks the claims, with its own clock."""
 
 # etcd takes short keys too.
 filterwarnings("ignore", category=InsecureKeyLengthWarning)

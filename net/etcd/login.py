@@ -35,7 +35,7 @@ SECRET_CHARS = 16
 NAME_BYTES_MAX = 32_768
 """Limit for the name of a new user or role: that of a key in etcd's database, and its snapshots."""
 NAME_CHARS_KEPT = 128
-"""What a series of attempts keeps, and the log shows, of a longer name, beside its hash."""
+"""Of a longer user name, the queue and the log keep this many characters and a hash."""
 _LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 
@@ -93,7 +93,7 @@ class _Login(Call):
         self._source = Source(host, _shortened(name))
 
     def begin(self) -> None:
-        """Learn of all changes of users that were made before this login."""
+        """Make a linearizable read, so that the password is checked against the newest users."""
         self._logins.give(QueryReceived(self, Barrier()))
 
     def settle(self, encoder: Encoder, answer: Answer) -> None:
@@ -126,7 +126,7 @@ class _Login(Call):
             self.abort()
 
     def _end_turn(self, *, is_right: bool | None) -> int:
-        """Return how many attempts of the series have failed in a row."""
+        """Tell the queue the result; return how many attempts of the series failed in a row."""
         if not self._has_turn:
             return 0
         self._has_turn = False

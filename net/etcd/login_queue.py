@@ -15,9 +15,9 @@ from attrs import define, field
 AT_ONCE_MAX = 8
 """Attempts of one series that are checked at the same time, before one of them fails."""
 WAITING_MAX = 100
-"""Attempts that may wait in one series,"""
+"""Most attempts that wait in one series."""
 ALL_WAITING_MAX = 1_000
-"""and in all together."""
+"""Most attempts that wait in all series together."""
 SERIES_MAX = 10_000
 FREE_FAILURES = 3
 DELAY_MS_MIN = 250
@@ -49,7 +49,7 @@ class LoginQueue:
         self._series: OrderedDict[Source, _Series] = OrderedDict()
         """In the order of their last attempts."""
         self.delayed: dict[Source, _Series] = {}
-        """Those with attempts that wait."""
+        """The series with waiting attempts."""
         self._waiting = 0
 
     def enter(self, source: Source, check: Callable[[], None], now_ms: int) -> bool:

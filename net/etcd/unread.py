@@ -19,11 +19,11 @@ from net.observe.telemetry import Logger
 
 LOOK_MS = 1000
 STALLED_LOOKS = 10
-"""An answer is overdue if its client has read nothing for so long,"""
+"""An answer is overdue if its client has read nothing for this many checks."""
 STALLED_LOOKS_COMPACTED = 3
-"""or for so long, if there was a compaction since it was made,"""
+"""The same limit for an answer that was made before a compaction."""
 COMPACTED_LOOKS = 60
-"""or this long after that compaction, however its client reads."""
+"""This many checks after that compaction it is overdue, however fast its client reads."""
 QUOTA_SHARE = 10
 
 
@@ -45,7 +45,7 @@ class Holder(Protocol):
 @define
 class _Answer:
     compact_revision: int
-    """As of the last look before it was made."""
+    """The compact revision at the last check before the answer was made."""
     size_bytes: int = 0
     position: int = -1
     stalled_looks: int = 0

@@ -37,7 +37,7 @@ from net.pb.rpcs import Caller
 TOKEN_WAIT_MS = 5_000
 """How long a request waits until this member has applied the login of its token."""
 SHORT_TXN_BYTES_MAX = 16 << 10
-"""As in etcd, a transaction is checked before its user, up to this size: 10 ms of work at most."""
+"""Up to this size a transaction is validated before its user, as in etcd: 10 ms of work at most."""
 HELD_MAX = 10_000
 HELD_BYTES_MAX = 64 << 20
 """Limits of all requests that wait for a login. Any client can make up a token that has to wait."""

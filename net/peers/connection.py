@@ -37,7 +37,7 @@ from net.peers.limits import (
 from net.transport.listen import PeerInfo
 
 NOT_NOW = "one of the two members accepts no connection now"
-"""The reason for ending a greeting that found nothing wrong, as while founders ask each other."""
+"""The reason for closing a connection after the verdict AGAIN. It is not logged."""
 _UNDISPUTED = {Verdict.COUNTS, Verdict.AGAIN}
 _NOTHING = memoryview(b"")
 
@@ -145,7 +145,7 @@ class PeerConnection:
 
     @property
     def messages_in(self) -> int:
-        """1 once the other end is accepted: it no longer counts as a new connection."""
+        """1 once the other end is accepted, else 0. The reactor closes silent new connections."""
         return int(self.is_open)
 
     def feed(self, data: bytes, now_ms: int) -> None:

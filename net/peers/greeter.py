@@ -29,8 +29,8 @@ from core.cluster.disputes import Dispute, matter_of
 from core.cluster.incarnations import (
     NO_MEMBER,
     Claim,
-    Met,
-    Outlook,
+    LastSeen,
+    LocalView,
     Standing,
     Verdict,
     applicant,
@@ -70,19 +70,19 @@ class Incarnation:
 
 
 class Challenge(NamedTuple):
-    """What a member knew about another before it spoke on a connection: INV-EVIDENCE-FRESH."""
+    """What a member knew of a peer before it sent its greeting: INV-EVIDENCE-FRESH."""
 
     acknowledged: int
     term: int
     applied_index: int
     heard: dict[int, int]
     """For an empty member: the highest applied index that others claimed, by lineage."""
-    met: Met | None
+    met: LastSeen | None
     standing: int
 
 
 class Departure(NamedTuple):
-    """How this member must restart, in which cluster, and whom it knows there."""
+    """How this member must restart, in which cluster, and which member told it so."""
 
     step: Step
     cluster_id: int
@@ -127,7 +127,7 @@ class Greeter:
     _unreached: set[int] = field(factory=set[int], init=False)
     _asks: bool = field(default=True, init=False)
     _asks_until_ms: int | None = field(default=None, init=False)
-    _heard: dict[int, int] = field(factory=dict[int, int], init=False)
+    _claimed_indexes: dict[int, int] = field(factory=dict[int, int], init=False)
     _landmarks: Sequence[Landmark] = field(init=False)
     _is_withheld: bool = field(default=False, init=False)
     _is_forgotten: bool = field(default=False, init=False)
@@ -188,7 +188,7 @@ class Greeter:
             successor=mine.successor or mine.lives[-1],
             term=role.term,
             leader=role.leader,
-            landmarks=self._noted_landmarks(),
+            landmarks=self._merge_landmarks(),
             knows_life=0 if met is None else met.life,
             has_writes=standing >= Standing.UNNAMED
             and (was_written or last_index > state.applied_index),
@@ -207,30 +207,30 @@ class Greeter:
             engine.match_of(peer),
             engine.role.term,
             self.driver.node.state.applied_index,
-            dict(self._heard),
+            dict(self._claimed_indexes),
             self.acquaintances.met(peer),
             self.standing,
         )
 
     def propose(self, challenge: Challenge, hello: Hello) -> Verdict:
-        """Return the verdict on a greeting, before the other end has given its own."""
+        """Return this member's first verdict on a greeting, before it has that of the other end."""
         claim = hello.claim
-        verdict = self._verdict(challenge, hello, self.outlook_on(challenge, hello))
+        verdict = self._verdict(challenge, hello, self.view_of(challenge, hello))
         if verdict is Verdict.COUNTS and claim is not None:
             # With a full disk only a long series of starts could make this one unknown.
-            self.acquaintances.show(hello.sender, self._shown(claim))
+            self.acquaintances.show(hello.sender, self._shown_starts(claim))
         return verdict
 
     def settle(
         self, challenge: Challenge, hello: Hello, theirs: Verdict | None, sent: Verdict | None
     ) -> Verdict:
-        """Return the last verdict on a greeting, and act on it and on that of the other end.
+        """Return the final verdict on a greeting, and act on the verdicts of both ends.
 
         `theirs` is None if the other end's release gives none. `sent`: what `propose` returned.
         """
-        peer, claim, outlook = hello.sender, hello.claim, self.outlook_on(challenge, hello)
+        peer, claim, view = hello.sender, hello.claim, self.view_of(challenge, hello)
         if sent is None or sent is Verdict.COUNTS:
-            mine = self._verdict(challenge, hello, outlook)
+            mine = self._verdict(challenge, hello, view)
         else:
             mine = sent
         if claim is None:
@@ -239,9 +239,9 @@ class Greeter:
             return mine
         if theirs is None:
             theirs = Verdict.COUNTS if mine is Verdict.COUNTS else Verdict.AGAIN
-        elif theirs is not Verdict.COUNTS and challenge.standing != outlook.own.standing:
+        elif theirs is not Verdict.COUNTS and challenge.standing != view.own.standing:
             theirs = Verdict.AGAIN  # It has judged a claim that no longer holds.
-        self._learn(hello, claim, outlook, mine, theirs)
+        self._learn(hello, claim, view, mine, theirs)
         mine = restrained(mine, self.conduct, claim)
         if mine is theirs is Verdict.COUNTS:
             # Without disk space to remember it, no vote of it may count.
@@ -250,11 +250,11 @@ class Greeter:
             self.give(Greeted(peer, claim.incarnation, True, hello.reads))
             if self.consent is not None and claim.leader == peer and not self.disputes:
                 self.consent.withdraw()
-        elif waiting := applicant(outlook, claim, mine):
+        elif waiting := applicant(view, claim, mine):
             self.give(Greeted(peer, waiting, False, hello.reads))
         elif claim.standing == Standing.EMPTY:
             # Any member reports one that waits for an upgrade (`core.cluster.upgrading`).
-            waits = mine is Verdict.WAITS and outlook.replaces
+            waits = mine is Verdict.WAITS and view.replaces
             self.give(Greeted(peer, claim.incarnation if waits else 0, False, hello.reads))
         return mine
 
@@ -305,7 +305,7 @@ class Greeter:
         return found is Finding.CONTRADICTED
 
     def contradicted(self) -> int:
-        """Note that the engine's rival has another history, and return it."""
+        """Record that the leader which contradicts this log has another history; return its id."""
         peer = self.driver.engine.rival
         if (met := self.acquaintances.met(peer)) is not None:
             self.acquaintances.mark_foreign(peer, met.life)
@@ -319,7 +319,7 @@ class Greeter:
         return self.conduct is Conduct.SERVES and not (self._doubts or self.is_replaying)
 
     def review(self, now_ms: int | None = None) -> None:
-        """Bring the conduct up to date, before the driver's turn. Only the time ends a wait."""
+        """Update the conduct before the driver's turn. Without `now_ms` no wait times out."""
         if now_ms is None:
             self._review()
             return
@@ -329,7 +329,7 @@ class Greeter:
         self._review()
 
     def keep_house(self, now_ms: int) -> None:
-        """Forget members that are gone and a needless consent; store landmarks of the journal."""
+        """Do the periodic work: drop stale doubts and an unneeded consent, store landmarks."""
         state, stored = self.driver.node.state, self.acquaintances.record.landmarks
         for peer in (self._doubts.keys() | self.disputes.keys()) - {_SELF}:
             silent_ms = now_ms - self._silent_since_ms.setdefault(peer, now_ms)
@@ -339,11 +339,11 @@ class Greeter:
                 del self._silent_since_ms[peer]
         if not self.is_settled:
             self._review()
-        elif self.consent is not None and self._is_well():
+        elif self.consent is not None and self._is_undisputed():
             # Its links stay open, so no greeting would end a consent given to the wrong member.
             self.consent.withdraw()
         if state.applied_term != (self._landmarks[-1][1] if self._landmarks else 0):
-            self._noted_landmarks()
+            self._merge_landmarks()
         first_index = self.driver.journal.first_index
         if any(each[0] < first_index and each not in stored for each in self._landmarks[:-1]):
             self.acquaintances.keep_landmarks(self._landmarks)
@@ -358,7 +358,7 @@ class Greeter:
         doubt = self._doubts.get(peer, Doubt.NONE)
         return peer not in self._members() and lapses(doubt, self._summary())
 
-    def _is_well(self) -> bool:
+    def _is_undisputed(self) -> bool:
         """Whether a quorum of several has accepted this directory, and no member disputes it."""
         return self.is_calm and not self.disputes and self._summary().is_current
 
@@ -399,7 +399,7 @@ class Greeter:
 
     # The facts.
 
-    def outlook_on(self, challenge: Challenge, hello: Hello) -> Outlook:
+    def view_of(self, challenge: Challenge, hello: Hello) -> LocalView:
         """Return the facts by which to judge a greeting that answers `challenge`."""
         peer, claim = hello.sender, hello.claim
         state, engine, own = self.driver.node.state, self.driver.engine, self.claim()
@@ -407,7 +407,7 @@ class Greeter:
         if claim is not None:
             committed = challenge.heard.get(claim.lineage, challenge.applied_index)
             is_foreign = self.acquaintances.record.foreign.get(peer) in claim.lives
-        return Outlook(
+        return LocalView(
             state.members,
             state.applied_index,
             own,
@@ -421,7 +421,7 @@ class Greeter:
             replaces=self.driver.node.config.replaces_directories,
         )
 
-    def _verdict(self, challenge: Challenge, hello: Hello, outlook: Outlook) -> Verdict:
+    def _verdict(self, challenge: Challenge, hello: Hello, view: LocalView) -> Verdict:
         state, claim = self.driver.node.state, hello.claim
         if state.auth.is_used and hello.reads < NEWEST_AUTH_KIND:
             return Verdict.TOO_OLD
@@ -429,29 +429,31 @@ class Greeter:
             return Verdict.TOO_OLD
         met = self.acquaintances.met(hello.sender)
         is_overtaken = met != challenge.met and (
-            claim is None or met != Met(claim.incarnation, claim.lives[-1])
+            claim is None or met != LastSeen(claim.incarnation, claim.lives[-1])
         )
         if is_overtaken:
             return Verdict.AGAIN  # Another start of that member has greeted since.
-        return restrained(judge(outlook, hello.sender, claim, met), self.conduct, claim)
+        return restrained(judge(view, hello.sender, claim, met), self.conduct, claim)
 
     def _learn(
-        self, hello: Hello, claim: Claim, outlook: Outlook, mine: Verdict, theirs: Verdict
+        self, hello: Hello, claim: Claim, view: LocalView, mine: Verdict, theirs: Verdict
     ) -> None:
-        """Draw the conclusions of a greeting for this member's own directory."""
-        peer, own = hello.sender, outlook.own
+        """Update the doubts about this member's own directory, and decide whether it restarts."""
+        peer, own = hello.sender, view.own
         is_stranger = peer not in self._members()
-        doubt = doubt_after(self._doubts.get(peer, Doubt.NONE), outlook, claim, mine, theirs)
+        doubt = doubt_after(self._doubts.get(peer, Doubt.NONE), view, claim, mine, theirs)
         # A member with a leader knows all members; one without may be too old to know any.
         known = self._doubts.keys() | self.disputes.keys()
         if not is_stranger or peer in known or not (own.has_leader or len(known) >= STRANGERS_MAX):
-            self._note(hello, claim, outlook, (mine, theirs), doubt)
+            self._record_doubt(hello, claim, view, (mine, theirs), doubt)
         if own.standing != Standing.EMPTY:
-            self._heard.clear()
+            self._claimed_indexes.clear()
         elif not claim.is_given_up and (
-            len(self._heard) < STRANGERS_MAX or claim.lineage in self._heard
+            len(self._claimed_indexes) < STRANGERS_MAX or claim.lineage in self._claimed_indexes
         ):
-            self._heard[claim.lineage] = max(claim.applied_index, self._heard.get(claim.lineage, 0))
+            self._claimed_indexes[claim.lineage] = max(
+                claim.applied_index, self._claimed_indexes.get(claim.lineage, 0)
+            )
         if self._asks and not is_stranger and is_answer(claim, theirs):
             self._answered.add(peer)
         step = step_after(own, claim, mine, theirs, doubt)
@@ -461,11 +463,11 @@ class Greeter:
             self.departure = Departure(step, hello.cluster_id, Contact(peer, "", hello.urls), loses)
         self._review()
 
-    def _note(
+    def _record_doubt(
         self,
         hello: Hello,
         claim: Claim,
-        outlook: Outlook,
+        view: LocalView,
         verdicts: tuple[Verdict, Verdict],
         doubt: Doubt,
     ) -> None:
@@ -476,7 +478,7 @@ class Greeter:
         self._doubts[peer] = doubt
         if doubt is Doubt.NONE:
             del self._doubts[peer]
-        matter = matter_of(outlook, claim, *verdicts, they_replace=hello.replaces)
+        matter = matter_of(view, claim, *verdicts, they_replace=hello.replaces)
         if matter is None:
             self.disputes.pop(peer, None)
         else:
@@ -488,15 +490,15 @@ class Greeter:
         is_admitted = self.standing is Standing.EMPTY and named == self.incarnation.number
         if is_admitted and not known.admit(named_at):
             return False
-        met = Met(claim.incarnation, claim.lives[-1])
+        met = LastSeen(claim.incarnation, claim.lives[-1])
         # A full disk must not cost the link for what was shown alone: see `propose`.
-        return known.meet(peer, met, self._shown(claim)) or known.meet(peer, met)
+        return known.meet(peer, met, self._shown_starts(claim)) or known.meet(peer, met)
 
-    def _shown(self, claim: Claim) -> tuple[int, int]:
+    def _shown_starts(self, claim: Claim) -> tuple[int, int]:
         return claim.knows_life, self.incarnation.lives[-1]
 
-    def _noted_landmarks(self) -> Sequence[Landmark]:
-        """Add those that the log has now to the known landmarks, and return all."""
+    def _merge_landmarks(self) -> Sequence[Landmark]:
+        """Merge the landmarks of the log into the known ones, and return all."""
         state = self.driver.node.state
         last = [(state.applied_index, state.applied_term)] if state.applied_index else []
         logged = [each for each in self.driver.engine.landmarks if each[0] <= state.applied_index]

@@ -72,7 +72,7 @@ REFUSALS = {
         Refusal.NOT_NAMED,
         "its data directory is an old copy, or was replaced",
     ),
-    Verdict.YIELDS: (
+    Verdict.SELF_OUTDATED: (
         Refusal.NOT_NAMED,
         "the data directory of the member that refuses is outdated",
     ),

@@ -14,7 +14,7 @@ from struct import Struct
 from typing import NamedTuple, TypeVar
 from zlib import crc32
 
-from core.cluster.incarnations import Met
+from core.cluster.incarnations import LastSeen
 from core.cluster.landmarks import LANDMARKS_MAX, Landmark
 from net.disk import Disk, DiskFull, File
 
@@ -40,12 +40,13 @@ class _Kind(IntEnum):
 class Record(NamedTuple):
     """The content of the file. Each mapping has member ids as keys, the last changed one last."""
 
-    met: Mapping[int, Met] = {}
+    met: Mapping[int, LastSeen] = {}
     """The directory of each member that was accepted last."""
     shown: Mapping[int, tuple[int, int]] = {}
-    """The starts of this directory that a member may remember: the one it named, and a newer."""
+    """Two start ids of this directory that each member may remember: the one that it reported, and
+    the one that it was sent last."""
     foreign: Mapping[int, int] = {}
-    """A start of each member whose directory has another history."""
+    """For each member whose directory has another history: one start id of that directory."""
     landmarks: Sequence[Landmark] = ()
     """Landmarks of this member's log that the journal may have dropped."""
     admitted_at: int = 0
@@ -72,12 +73,12 @@ class KnownMembers:
         for copy in sorted(copies, key=lambda each: _rows(each, _ROW)[0]):
             self._read(copy)
 
-    def met(self, member: int) -> Met | None:
+    def met(self, member: int) -> LastSeen | None:
         """Return what is stored about a member; None if it was never accepted."""
         return self.record.met.get(member)
 
-    def meet(self, member: int, met: Met, shown: tuple[int, int] | None = None) -> bool:
-        """Store what was accepted of a member, and in the same write what `show` would."""
+    def meet(self, member: int, met: LastSeen, shown: tuple[int, int] | None = None) -> bool:
+        """Store the accepted directory of a member, and `shown` as `show` does, in one write."""
         met_all = _with(self.record.met, member, met, MEMBERS_MAX)
         foreign = {each: life for each, life in self.record.foreign.items() if each != member}
         record = self.record._replace(met=met_all, foreign=foreign)
@@ -92,7 +93,7 @@ class KnownMembers:
         )
 
     def mark_foreign(self, member: int, life: int) -> bool:
-        """Store that the directory which made this start has another history."""
+        """Store that the directory with this start id has another history."""
         return self._keep(
             self.record._replace(foreign=_with(self.record.foreign, member, life, _FOREIGN_MAX))
         )
@@ -135,7 +136,7 @@ class KnownMembers:
             return
         self._sequence = sequence
         its_sequence, notes = _rows(copy[_HEAD.size + len(rows) * _ROW.size :], _NOTE)
-        met = {member: Met(incarnation, life) for member, incarnation, life in rows}
+        met = {member: LastSeen(incarnation, life) for member, incarnation, life in rows}
         if its_sequence != sequence:
             self.record = self.record._replace(met=met)  # A torn copy keeps the older one's notes.
             return

@@ -19,7 +19,8 @@ HALF_OPEN_MAX: Final = 32
 STRANGERS_MAX: Final = 32
 """Most members outside the member list whose greetings are remembered."""
 STRANGER_GONE_MS: Final = 30_000
-"""One of them has stopped if it has not greeted for this long: it dials every `RETRY_MS_MAX`."""
+"""A member outside the list counts as stopped after this long without a greeting. A running one
+dials every `RETRY_MS_MAX`."""
 OUTBOX_BYTES_MAX: Final = 32 << 20
 """Outbox of one member; further messages are dropped, and the engine sends them again."""
 
@@ -29,13 +30,13 @@ SILENCE_MS: Final = 3_000
 RETRY_MS_MIN: Final = 50
 RETRY_MS_MAX: Final = 2_000
 CALL_MS: Final = 10_000
-"""How long a member that founds a cluster alone waits for others to connect: some attempts of
-each."""
+"""How long a member that founds a cluster alone waits for members of an older cluster to connect.
+Each of them dials several times meanwhile."""
 ASK_MS: Final = 5_000
 """How long a founder or the only voter waits at its start for the members that it knows: each has
 dialled by then (`YIELD_MS`, `RETRY_MS_MAX`)."""
 STEADY_MS: Final = 5_000
-"""After a connection that lasted so long, the next attempt comes soon."""
+"""A connection that lasted this long resets the backoff."""
 YIELD_MS: Final = 1_000
 """How long the member that should be dialled waits before it dials itself."""
 FIRST_MS: Final = 100
@@ -43,9 +44,9 @@ FIRST_MS: Final = 100
 FAREWELL_MS: Final = 1_000
 """How long a removed member keeps its connection, to learn of its removal from the log."""
 ROSTER_MS: Final = 100
-"""Shortest interval between two checks of the member list, made in turns that happen anyway."""
+"""Shortest interval between two checks of the member list. A check does not cause a turn."""
 ROSTER_MS_MAX: Final = 1_000
-"""Longest interval between two of them: an idle member wakes for one."""
+"""Longest interval between two checks of the member list: an idle member wakes for the check."""
 DIAL_S_MAX: Final = 5.0
 
 CHUNK_BYTES: Final = 256 << 10
@@ -68,9 +69,10 @@ LOAD_SLICES: Final = 16
 BACKUP_KEPT_MS: Final = 60_000
 """How long a sent snapshot is kept, so that an interrupted transfer can continue."""
 STALL_MS: Final = 30_000
-"""A transfer is given up after so long without a word from its receiver,"""
+"""A transfer fails after its receiver was silent for this long."""
 LOAD_BYTES_PER_MS: Final = 4_000
-"""and the time that loading takes at this rate, a fifth of the usual one, once all is sent."""
+"""Once all is sent, the receiver also gets the time to load the snapshot at this rate, a fifth of
+the usual one."""
 NO_ROOM_AGAIN_MS: Final = 30_000
 """Delay before the store is copied again, after a copy has filled the disk."""
 STRANGER_LOG_MS: Final = 5_000
@@ -81,6 +83,6 @@ LOST_QUORUM_LOG_MS: Final = 30_000
 MISSING_MS: Final = 60_000
 """After how long a member that was never started is reported, and reported again."""
 LINK_LINES_MAX: Final = 10
-"""Most log lines in a row about one link's changes,"""
+"""Most log lines in a row about the changes of one link."""
 LINK_LINE_MS: Final = 5_000
-"""and the time after which one more is allowed."""
+"""After that, one more line is allowed at this interval."""

@@ -141,7 +141,7 @@ class _Peer:
     leaves_ms: int = 0
     """Time at which the link of a removed member is closed, so that it can learn of its removal; 0
     for a member."""
-    told: str = ""
+    logged_error: str = ""
     """The last failure that was logged; the same one is not logged again."""
     lines: int = LINK_LINES_MAX
     lines_ms: int = 0
@@ -176,14 +176,14 @@ class Mesh:
     """Members whose entry in the log this member does not have yet."""
     _missing_ms: int = field(default=0, init=False)
     """Last time that no member was missing, or that missing ones were logged."""
-    _told_state: Mark | None = field(default=None, init=False)
+    _sent_mark: Mark | None = field(default=None, init=False)
     _strangers: dict[PeerConnection, None] = field(factory=dict[PeerConnection, None], init=False)
     _challenges: dict[PeerConnection, Challenge] = field(
         factory=dict[PeerConnection, Challenge], init=False
     )
     """For each connection that is not open yet: what this member knew before it spoke there."""
     _now_ms: int = field(default=0, init=False)
-    _look_ms: int = field(default=0, init=False)
+    _roster_due_ms: int = field(default=0, init=False)
     _is_closed: bool = field(default=False, init=False)
 
     # Links.
@@ -204,15 +204,15 @@ class Mesh:
         self.dialler.deliver()
         if (greeter := self.greeter) is not None and not greeter.is_calm:
             self._review(greeter)
-        if now_ms >= self._look_ms:
-            self._look_ms = now_ms + ROSTER_MS
+        if now_ms >= self._roster_due_ms:
+            self._roster_due_ms = now_ms + ROSTER_MS
             self._follow_roster()
             if greeter is not None:
                 greeter.keep_house(now_ms)
                 self._judge_links(greeter)
-                self._tell_state(greeter)
+                self._send_state_hash(greeter)
                 self._warn_of_missing(greeter)
-        due_ms = self._look_ms - ROSTER_MS + ROSTER_MS_MAX
+        due_ms = self._roster_due_ms - ROSTER_MS + ROSTER_MS_MAX
         for member, peer in self._peers.items():
             if peer.connection is not None or peer.is_dialling:
                 continue
@@ -270,8 +270,8 @@ class Mesh:
             if not hello.exchanges_verdicts:
                 refused = self._older_release(greeter, connection, hello)
         elif refused is None:
-            refused = self._stranger(hello)
-        refused = refused or self._rivalry(connection, hello)
+            refused = self._non_member_refusal(hello)
+        refused = refused or self._duplicate_refusal(connection, hello)
         return refused or self._greeting(hello.sender, hello)
 
     def weigh(
@@ -286,9 +286,13 @@ class Mesh:
         if (refused := self._refusal(connection, hello)) is not None:
             return refused
         verdict = greeter.settle(challenge, hello, theirs, connection.verdict)
-        self._settled(greeter, hello)
+        self._after_greeting(greeter, hello)
         if verdict is theirs is Verdict.COUNTS:
-            return self._stranger(hello) or self._rivalry(connection, hello) or verdict
+            return (
+                self._non_member_refusal(hello)
+                or self._duplicate_refusal(connection, hello)
+                or verdict
+            )
         return verdict
 
     @vital
@@ -297,7 +301,7 @@ class Mesh:
         self._strangers.pop(connection, None)
         self._challenges.pop(connection, None)
         member = connection.peer
-        peer = self._peers.get(member) or self._begin(member)
+        peer = self._peers.get(member) or self._add_peer(member)
         if connection.is_dialled:
             peer.is_dialling = False
         before, peer.connection = peer.connection, connection
@@ -306,7 +310,7 @@ class Mesh:
             before.close("replaced by a newer connection")
             self._arrivals.link_down(member)
         peer.opened_ms = self._now_ms
-        peer.told = ""
+        peer.logged_error = ""
         if peer.may_log(self._now_ms):
             self.log.info(
                 "connected to a member",
@@ -323,7 +327,7 @@ class Mesh:
         if self._peers[member].connection is not connection:
             return
         if channel == STATE:
-            self._hear_state(connection, body)
+            self._compare_state_hash(connection, body)
         else:
             self._arrivals.arrived(member, channel, body)
 
@@ -348,7 +352,7 @@ class Mesh:
         peer.connection = None
         if self._now_ms - peer.opened_ms >= STEADY_MS:
             peer.backoff.succeeded()
-        wait_ms = 0 if self._is_better(member) else YIELD_MS
+        wait_ms = 0 if self._dials_first(member) else YIELD_MS
         peer.due_ms = self._now_ms + wait_ms + peer.backoff.failed()
         if not self._is_closed and peer.may_log(self._now_ms):
             self.log.warn(
@@ -382,7 +386,7 @@ class Mesh:
                 Refusal.WRONG_VERSION,
                 f"it supports protocol versions {hello.oldest} to {hello.newest}",
             )
-        if hello.cluster_id != me.cluster_id and not self._is_sought(hello):
+        if hello.cluster_id != me.cluster_id and not self._is_listed_elsewhere(hello):
             return (
                 Refusal.WRONG_CLUSTER,
                 f"cluster {hello.cluster_id:x} is not {me.cluster_id:x}",
@@ -398,11 +402,12 @@ class Mesh:
             return Refusal.WRONG_CERTIFICATE, f"its certificate does not speak for {sender:x}"
         return None
 
-    def _is_sought(self, hello: Hello) -> bool:
+    def _is_listed_elsewhere(self, hello: Hello) -> bool:
         """Whether another cluster lists this member, which has founded a cluster of its own.
 
-        A recovered cluster has another id than its first member's flags give. That member then
-        answers under this id, to be replaced; it never accepts such a connection.
+        A recovered cluster has another id than the flags of its first member give. If that member
+        lost its disk, it greets with the recovered id so that the leader can replace its directory.
+        It never accepts such a connection.
         """
         greeter, claim = self.greeter, hello.claim
         if greeter is None or claim is None or hello.target != self.me.member_id:
@@ -414,10 +419,10 @@ class Mesh:
     ) -> tuple[Refusal, str] | None:
         """Judge the one greeting that a release up to 0.1.1 sends. It may be late."""
         verdict = greeter.settle(self._challenges[connection], hello, None, None)
-        self._settled(greeter, hello)
-        return REFUSALS.get(verdict) or self._stranger(hello)
+        self._after_greeting(greeter, hello)
+        return REFUSALS.get(verdict) or self._non_member_refusal(hello)
 
-    def _stranger(self, hello: Hello) -> tuple[Refusal, str] | None:
+    def _non_member_refusal(self, hello: Hello) -> tuple[Refusal, str] | None:
         """Refuse a peer that is not a member."""
         if self._lacks_entry_of(hello):
             self._ahead.add(hello.sender)
@@ -433,18 +438,20 @@ class Mesh:
         is_behind = claim.named_at > greeter.driver.node.state.applied_index
         return is_behind or greeter.standing is Standing.EMPTY
 
-    def _rivalry(self, connection: PeerConnection, hello: Hello) -> tuple[Refusal, str] | None:
+    def _duplicate_refusal(
+        self, connection: PeerConnection, hello: Hello
+    ) -> tuple[Refusal, str] | None:
         """Refuse the second connection of a pair if the first one has the right dialler."""
         peer = self._peers.get(hello.sender)
         current = peer.connection if peer is not None else None
         if current is None or current.theirs is None or current.theirs.life != hello.life:
             return None
-        better = self._is_better(hello.sender)
-        if current.is_dialled == better and connection.is_dialled != better:
+        dials_first = self._dials_first(hello.sender)
+        if current.is_dialled == dials_first and connection.is_dialled != dials_first:
             return Refusal.CONNECTED, _ALREADY
         return None
 
-    def _is_better(self, member: int) -> bool:
+    def _dials_first(self, member: int) -> bool:
         """Whether this member is the one that should dial the other: it has the higher id."""
         return self.me.member_id > member
 
@@ -474,8 +481,8 @@ class Mesh:
         if self.greeter is not None:
             self.end(self.greeter.contradicted(), "it lacks entries that this member has committed")
 
-    def _settled(self, greeter: Greeter, hello: Hello) -> None:
-        """Tell the operator what a greeting has shown, and follow it."""
+    def _after_greeting(self, greeter: Greeter, hello: Hello) -> None:
+        """Log the dispute that a greeting has shown, close outdated links, restart if needed."""
         if (dispute := greeter.disputes.get(hello.sender)) is not None and not greeter.departure:
             self.log.warn_every(
                 LOST_QUORUM_LOG_MS,
@@ -502,7 +509,7 @@ class Mesh:
 
     @vital
     def _depart(self, greeter: Greeter) -> None:
-        """Have this member restart, if the greeter says so."""
+        """Pass the known members to the greeter, if it has decided that this member restarts."""
         if greeter.departure is None:
             return
         by = greeter.departure.by
@@ -513,12 +520,12 @@ class Mesh:
 
     # State hashes.
 
-    def _tell_state(self, greeter: Greeter) -> None:
+    def _send_state_hash(self, greeter: Greeter) -> None:
         """Send this member's newest state hash to all members that can compare it."""
         mark = greeter.driver.node.agreement.latest
-        if mark is None or mark == self._told_state:
+        if mark is None or mark == self._sent_mark:
             return
-        self._told_state = mark
+        self._sent_mark = mark
         for peer in self._peers.values():
             connection = peer.connection
             if connection is None or connection.theirs is None or connection.theirs.claim is None:
@@ -542,7 +549,7 @@ class Mesh:
                 urls=[url for each in missing for url in each.peer_urls],
             )
 
-    def _hear_state(self, connection: PeerConnection, body: bytes) -> None:
+    def _compare_state_hash(self, connection: PeerConnection, body: bytes) -> None:
         mark = decode_mark(body)
         if self.greeter is None or mark is None:
             return
@@ -563,7 +570,7 @@ class Mesh:
         known = known | self._ahead
         for member in sorted(known):
             if member not in self._peers and member != me:
-                self._begin(member)
+                self._add_peer(member)
         for member, peer in list(self._peers.items()):
             if member in known:
                 peer.leaves_ms = 0
@@ -573,8 +580,8 @@ class Mesh:
                 self.end(member, "it is a member no more")
                 del self._peers[member]
 
-    def _begin(self, member: int) -> _Peer:
-        wait_ms = 0 if self._is_better(member) else FIRST_MS
+    def _add_peer(self, member: int) -> _Peer:
+        wait_ms = 0 if self._dials_first(member) else FIRST_MS
         peer = self._peers[member] = _Peer(Backoff(self.bits), self._now_ms + wait_ms)
         return peer
 
@@ -585,7 +592,7 @@ class Mesh:
             peer.is_dialling = False
             if isinstance(result, str):
                 self._unreached(contact.id)
-                self._again(peer, contact, result)
+                self._schedule_retry(peer, contact, result)
             elif self._is_closed or peer.connection is not None:
                 result.abandon()
             else:
@@ -611,7 +618,7 @@ class Mesh:
         """Handle a connection that ended before it was accepted: log it, and dial again."""
         if connection.mine is None:
             if connection.reason not in (_ALREADY, NOT_NOW):
-                self._tell_refused(connection, connection.reason)
+                self._log_refused(connection, connection.reason)
             return
         member = connection.mine.target
         peer = self._peers.get(member)
@@ -624,18 +631,22 @@ class Mesh:
             self._arrivals.removed(member)
         if connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
             self._unreached(member)
-        self._again(peer, contact, connection.reason)
+        self._schedule_retry(peer, contact, connection.reason)
 
     def _unreached(self, member: int) -> None:
         if self.greeter is not None:
             self.greeter.unreached(member)
 
-    def _again(self, peer: _Peer, contact: Contact, reason: str) -> None:
+    def _schedule_retry(self, peer: _Peer, contact: Contact, reason: str) -> None:
         peer.due_ms = self._now_ms + peer.backoff.failed()
         if peer.connection is None and not self._is_closed:
             self._arrivals.unreached(contact.id)
-        if peer.connection is None and reason not in (peer.told, NOT_NOW) and not self._is_closed:
-            peer.told = reason
+        if (
+            peer.connection is None
+            and reason not in (peer.logged_error, NOT_NOW)
+            and not self._is_closed
+        ):
+            peer.logged_error = reason
             self.log.warn(
                 "cannot connect to a member; retrying",
                 member=f"{contact.id:x}",
@@ -645,7 +656,7 @@ class Mesh:
                 at_least_every_ms=RETRY_MS_MAX,
             )
 
-    def _tell_refused(self, connection: PeerConnection, reason: str) -> None:
+    def _log_refused(self, connection: PeerConnection, reason: str) -> None:
         self.log.warn_every(
             STRANGER_LOG_MS,
             "refused a connection on a peer port",

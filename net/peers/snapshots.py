@@ -75,7 +75,7 @@ class _Sending:
     """Number of client requests answered when `due_ms` was set."""
 
     def has_stalled(self, now_ms: int) -> bool:
-        """Whether the transfer stands still, although the link is up: a disk may hang."""
+        """Whether the transfer makes no progress although the link is up: a disk may hang."""
         outgoing = self.outgoing
         loading_ms = outgoing.offer.size_bytes // LOAD_BYTES_PER_MS if outgoing.is_sent else 0
         return now_ms - self.heard_ms >= STALL_MS + loading_ms
@@ -223,7 +223,7 @@ class Snapshots:
     # Sending.
 
     def _has_room_for_copy(self) -> bool:
-        """Whether a copy of the store leaves room for the writes meanwhile; if not, say so."""
+        """Whether the disk has room for a copy of the store and for writes; logs if it has not."""
         if self._now_ms < self._copy_at_ms:
             return False
         size_bytes = self.driver.store.size_bytes()
@@ -249,7 +249,7 @@ class Snapshots:
 
     def _back_up(self) -> None:
         self._is_backing_up = True
-        self._go_on(
+        self._run_in_jobs(
             "snapshot", 1, IncrementalJob(self._copying(self.driver.store)), self._backed_up
         )
 
@@ -259,7 +259,7 @@ class Snapshots:
         file = self.stager.disk.open(path, writable=False)
         return Kept(copy, Sealing(file, checks=self.stager.vfs is None))
 
-    def _go_on(self, kind: str, slices: int, work: IncrementalJob[T], then: Then) -> None:
+    def _run_in_jobs(self, kind: str, slices: int, work: IncrementalJob[T], then: Then) -> None:
         """Run `slices` slices a job, so that other jobs run in between.
 
         `then` gets the result, or the error of a full disk.
@@ -267,7 +267,7 @@ class Snapshots:
 
         def stepped(is_over: object) -> None:
             if is_over is False:
-                self._go_on(kind, slices, work, then)
+                self._run_in_jobs(kind, slices, work, then)
             else:
                 then(work.result if is_over is True else is_over)
 
@@ -506,7 +506,7 @@ class Snapshots:
             self.give(SnapshotArrived(peer, StagedStore(self, result, result.state.applied_term)))
 
         work = IncrementalJob(self.stager.staging(receiving.part))
-        self._go_on("stage", LOAD_SLICES, work, staged)
+        self._run_in_jobs("stage", LOAD_SLICES, work, staged)
 
     # The engine's decision.
 

@@ -102,8 +102,8 @@ def peering(read: Reader, name: str) -> tuple[Peering, tuple[Notice, ...]]:
     is_existing = read.text("initial-cluster-state") == "existing"
     asked = read.listen_urls("listen-peer-urls", is_tcp_tls=bool(read.text("peer-cert-file")))
     tls = peer_tls(read, asked)
-    has_company = is_existing or len(members) > 1
-    listen, notices = _peer_port(read, asked, tls, has_company=has_company)
+    has_peers = is_existing or len(members) > 1
+    listen, notices = _peer_port(read, asked, tls, has_peers=has_peers)
     heartbeat_ms, election_ms = _pace(read)
     fields = Peering(
         listen_peer=listen,
@@ -218,11 +218,11 @@ def is_local(url: ListenUrl) -> bool:
 
 
 def _peer_port(
-    read: Reader, listen: tuple[ListenUrl, ...], tls: TlsOptions | None, *, has_company: bool
+    read: Reader, listen: tuple[ListenUrl, ...], tls: TlsOptions | None, *, has_peers: bool
 ) -> tuple[tuple[ListenUrl, ...], tuple[Notice, ...]]:
     """Return the peer URLs to listen on, and a notice for each that is not used.
 
-    `has_company`: the cluster has, or is about to have, other members.
+    `has_peers`: the cluster has, or is about to have, other members.
     """
     is_plain_allowed = read.truth("peer-plaintext")
     usable: list[ListenUrl] = []
@@ -239,7 +239,7 @@ def _peer_port(
             secure = attrs.evolve(url, scheme="https")
             why = f"members on other machines are reached by TLS only; write {secure} and give " \
                 "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file"  # fmt: skip
-        if has_company:
+        if has_peers:
             read.wrong("listen-peer-urls", f"{url}: {why}")
         else:
             notices.append(

@@ -35,11 +35,12 @@ from server.process.rejoining import Rejoin, rejoin
 
 @define(eq=False)
 class DamagedStarts:
-    """Judges the failed starts of one process."""
+    """Decides whether a member whose start failed on damaged files rejoins its cluster."""
 
     log: Logger
     _has_rejoined: bool = field(default=False, init=False)
-    """A disk that damages the new files too must not be filled with one folder after another."""
+    """A process rejoins only once: a disk that damages the new files too would fill with old
+    folders."""
 
     def restart_after(self, fault: Exception, config: Config, where: Directory) -> Restart | None:
         """Return how to rejoin if a start in `where` has failed for damage; None: refuse it.

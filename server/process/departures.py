@@ -87,7 +87,7 @@ class Departures:
         self._changed()
 
     def end(self) -> None:
-        """Have the process end with this run. Its next start finds any reason to restart anew."""
+        """End the process after this run. A needed restart is detected again at the next start."""
         self._is_ending = True
         self.restart = None
 

@@ -22,7 +22,8 @@ _MADV_POPULATE_WRITE: Final = 23
 _M_TRIM_THRESHOLD, _M_TOP_PAD, _M_MMAP_THRESHOLD = -1, -2, -3
 _USUAL_STEP_BYTES: Final = 128 << 10
 _MMAP_BYTES_MIN: Final = 16 << 20
-"""After any `mallopt`, glibc no longer adapts its thresholds. A large load takes them to this."""
+"""After any `mallopt`, glibc no longer adapts its thresholds. This is the value that it would reach
+during a large load."""
 
 
 @contextmanager

@@ -32,7 +32,7 @@ _MADV_COLLAPSE: Final = 25
 
 
 class HugePages:
-    """Passes over the heap whenever it has grown."""
+    """Moves the heap into huge pages whenever it has grown."""
 
     def __init__(self, log: Logger = SILENT) -> None:
         self._log = log
@@ -43,7 +43,8 @@ class HugePages:
         self._thread: threading.Thread | None = None
 
     def tick(self, change_count: int) -> None:
-        """Take the number of all changes so far, those that a start loaded included."""
+        """Start a pass if enough has changed. The count includes the changes that a start
+        loaded."""
         if not self._is_wanted or abs(change_count - self._change_count) < CHANGES_MIN:
             return
         if self._thread is None or not self._thread.is_alive():

@@ -16,7 +16,7 @@ class LowMemory:
         self._warn_at_percent = NEAR_LIMIT_PERCENT
 
     def check(self, use: MemoryUse) -> None:
-        """Take the current use."""
+        """Warn if the current use has reached the next step."""
         has_warned = self._warn_at_percent > NEAR_LIMIT_PERCENT
         if use.percent >= self._warn_at_percent:
             self._warn_at_percent = (use.percent // STEP_PERCENT + 1) * STEP_PERCENT

@@ -46,7 +46,7 @@ class LowStorage:
         self._is_acting = False
 
     def check(self, free: int) -> None:
-        """Take the free space in bytes."""
+        """Log a shortage of free space, and carry out the configured action."""
         action, least_bytes = self.setting.action, self.setting.least_bytes
         was_low, self._is_low = self._is_low, free < least_bytes
         if was_low and not self._is_low:

@@ -107,6 +107,6 @@ class ControlServices:
         )
 
     def start(self, nursery: trio.Nursery) -> None:
-        """Start their tasks."""
+        """Start the tasks of the control endpoint and the cluster files."""
         nursery.start_soon(self.control.run)
         nursery.start_soon(self._bulletin.run)

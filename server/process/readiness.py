@@ -63,7 +63,7 @@ class Readiness:
         watchdog_s = manager.watchdog_s
         pause_s = LOOK_S if watchdog_s is None else min(LOOK_S, watchdog_s / 2)
         manager.starting(WAITING)
-        while not await self._comes_to_answer(pause_s):
+        while not await self._wait_until_serving(pause_s):
             manager.starting(WAITING)
             if watchdog_s is not None:
                 manager.alive()
@@ -76,21 +76,21 @@ class Readiness:
         while True:
             due_s = trio.current_time() + pause_s
             if watchdog_s is not None:
-                await self._answers(pause_s / 2)
+                await self._is_serving(pause_s / 2)
                 manager.alive()
             manager.ready(self._status())
             await trio.sleep_until(due_s)
 
-    async def _comes_to_answer(self, patience_s: float) -> bool:
+    async def _wait_until_serving(self, timeout_s: float) -> bool:
         """Check until requests are answered, or time is up; a failed check may return at once."""
-        ends_s = trio.current_time() + patience_s
-        while not await self._answers(patience_s / 2):
+        ends_s = trio.current_time() + timeout_s
+        while not await self._is_serving(timeout_s / 2):
             if trio.current_time() >= ends_s:
                 return False
             await trio.sleep(RETRY_S)
         return True
 
-    async def _answers(self, patience_s: float) -> bool:
+    async def _is_serving(self, timeout_s: float) -> bool:
         """Whether requests are answered now; returns after at least one turn of the reactor."""
         verdicts: list[bool] = []
         has_verdict = trio.Event()
@@ -99,9 +99,9 @@ class Readiness:
             verdicts.append(succeeded)
             has_verdict.set()
 
-        self._port.ask_barrier(then, self._now_ms() + int(patience_s * 1000))
+        self._port.ask_barrier(then, self._now_ms() + int(timeout_s * 1000))
         self._wake()
-        with trio.move_on_after(patience_s):
+        with trio.move_on_after(timeout_s):
             await has_verdict.wait()
         # The check times out in a turn of the reactor, and an idle member may not take one.
         self._wake()

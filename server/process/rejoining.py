@@ -82,7 +82,7 @@ class Rejoin:
 
 
 def rejoin(where: Directory, wanted: Rejoin) -> None:
-    """Have the next start run on new files, beside the old ones. The member must have stopped."""
+    """Make the next start run on new files beside the old ones. The member must have stopped."""
     before = _read_rejoin(where)
     has_lost = wanted.may_lose_writes or (before is not None and before.may_lose_writes)
     _record(where, evolve(wanted, may_lose_writes=has_lost, phase=Phase.CLEARS))

@@ -22,7 +22,7 @@ from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed, StoreError
 
 PAUSE_S: Final = 0.02
-"""After each slice: at most 50 MiB of pages, or 6,400 rows, a second."""
+"""The pause after each slice: a pass reads at most 50 MiB of pages, or 6,400 rows, a second."""
 RETRY_S_MIN: Final = 0.1
 RETRY_S: Final = 10
 """The pause after a failed repair doubles up to this. The first is short: a repair of the store,
@@ -93,7 +93,7 @@ class Verifier:
 
 
 def attempt(work: Callable[[], object]) -> object:
-    """Return the result of some work, or its error, for the pass that asked for it to judge."""
+    """Run work; return its result, or its error for the caller to handle."""
     try:
         return work()
     except (JournalDamaged, BrokenStateError, StoreError, StoreClosed, OSError) as error:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Generator, Sequence
 
 from core.cluster import conduct, incarnations
 from core.cluster.conduct import Doubt, Step
-from core.cluster.incarnations import LIVES_MAX, Claim, Met, Outlook, Standing, Verdict
+from core.cluster.incarnations import LIVES_MAX, Claim, LastSeen, LocalView, Standing, Verdict
 from core.model.members import Change, ChangeKind
 from net.journal import Journal
 from net.peers import greeter
@@ -59,11 +59,11 @@ def empty_disks_count() -> Generator[None]:
     """A member with an empty disk counts as if it still had its entries and votes."""
     judge = incarnations.judge
 
-    def trusting(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> Verdict:
-        found = judge(outlook, peer, claim, met)
+    def trusting(view: LocalView, peer: int, claim: Claim | None, met: LastSeen | None) -> Verdict:
+        found = judge(view, peer, claim, met)
         is_empty = claim is not None and claim.standing <= Standing.FOUNDING
-        is_known = peer in outlook.members
-        return Verdict.COUNTS if (is_empty and is_known) or outlook.own.is_blank else found
+        is_known = peer in view.members
+        return Verdict.COUNTS if (is_empty and is_known) or view.own.is_blank else found
 
     with swapped(greeter, "judge", trusting), swapped(greeter, "supersedes", _never):
         yield
@@ -76,10 +76,10 @@ def old_copies_are_trusted() -> Generator[None]:
     """An old copy of a data directory counts, although it lacks a start that others met."""
     judge = incarnations.judge
 
-    def trusting(outlook: Outlook, peer: int, claim: Claim | None, met: Met | None) -> Verdict:
+    def trusting(view: LocalView, peer: int, claim: Claim | None, met: LastSeen | None) -> Verdict:
         if met is not None and claim is not None and met.life not in claim.lives:
             met = met._replace(life=claim.lives[-1])
-        return judge(outlook, peer, claim, met)
+        return judge(view, peer, claim, met)
 
     with swapped(greeter, "judge", trusting):
         yield
@@ -186,7 +186,7 @@ def contradicted_members_go_on() -> Generator[None]:
         yield
 
 
-def _accept_all(_: Outlook, __: int, ___: Claim | None, ____: Met | None) -> Verdict:
+def _accept_all(_: LocalView, __: int, ___: Claim | None, ____: LastSeen | None) -> Verdict:
     return Verdict.COUNTS
 
 
@@ -231,16 +231,16 @@ def old_journals_are_applied() -> Generator[None]:
 )
 def late_greetings_wipe_members() -> Generator[None]:
     """A late greeting is held against newer acknowledgements, and its sender obeys the verdict."""
-    outlook, step_after = Greeter.outlook_on, conduct.step_after
+    view_of, step_after = Greeter.view_of, conduct.step_after
 
-    def of_now(self: Greeter, _challenge: Challenge, hello: Hello) -> Outlook:
-        return outlook(self, self.challenge(hello.sender), hello)
+    def of_now(self: Greeter, _challenge: Challenge, hello: Hello) -> LocalView:
+        return view_of(self, self.challenge(hello.sender), hello)
 
     def obeying(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
         is_told = theirs is Verdict.OUTDATED
         return Step.JOINS if is_told else step_after(own, claim, mine, theirs, doubt)
 
-    with swapped(Greeter, "outlook_on", of_now), swapped(greeter, "step_after", obeying):
+    with swapped(Greeter, "view_of", of_now), swapped(greeter, "step_after", obeying):
         yield
 
 
@@ -258,7 +258,9 @@ def empty_majorities_found_a_cluster() -> Generator[None]:
     def step(own: Claim, claim: Claim, mine: Verdict, theirs: Verdict, doubt: Doubt) -> Step:
         return step_after(own, claim, mine, theirs, doubt) if claim.has_leader else Step.STAYS
 
-    def doubt(before: Doubt, view: Outlook, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
+    def doubt(
+        before: Doubt, view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict
+    ) -> Doubt:
         return doubt_after(before, view, claim, mine, theirs) if claim.has_leader else Doubt.NONE
 
     with (

@@ -80,7 +80,7 @@ class Decisions:
 
 
 def _hashable(value: object) -> object:
-    if isinstance(value, incarnations.Outlook):
+    if isinstance(value, incarnations.LocalView):
         return id(value.members), *value[1:]  # Equal logs share one table.
     return frozenset(cast("set[object]", value)) if isinstance(value, set) else value
 

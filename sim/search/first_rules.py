@@ -6,8 +6,8 @@ data aside. A directory keeps its newest starts, and the lineage that it had at 
 
 from core.cluster.incarnations import (
     Claim,
-    Met,
-    Outlook,
+    LastSeen,
+    LocalView,
     Standing,
     Verdict,
     tells_another_history,
@@ -48,9 +48,9 @@ class FirstShell(Shell):
             return Received(self.joining(node, node.life + 1))
         assert claim is not None
         node = noted(node, theirs)
-        outlook = self._outlook(node, peer, self._before(node, peer), claim)
-        verdict = _judge(outlook, peer, claim, node.disk.known[peer].met)
-        if verdict is Verdict.YIELDS:
+        view = self._outlook(node, peer, self._before(node, peer), claim)
+        verdict = _judge(view, peer, claim, node.disk.known[peer].met)
+        if verdict is Verdict.SELF_OUTDATED:
             return Received(self.joining(node, node.life + 1))
         answer = Greeting(sent + 1, mine._replace(verdict=verdict), theirs)
         if verdict is Verdict.IS_FORGOTTEN:
@@ -64,17 +64,17 @@ class FirstShell(Shell):
         return Received(node)
 
 
-def _judge(outlook: Outlook, peer: int, claim: Claim, met: Met | None) -> Verdict:
-    own = outlook.own
-    member = outlook.members.get(peer)
+def _judge(view: LocalView, peer: int, claim: Claim, met: LastSeen | None) -> Verdict:
+    own = view.own
+    member = view.members.get(peer)
     named = 0 if member is None else member.incarnation
     is_known = met is not None and met.incarnation == claim.incarnation
     if claim.standing >= Standing.UNNAMED:
         is_unused = own.standing == Standing.FOUNDING
         if claim.has_leader and is_unused and not is_known:
-            return Verdict.YIELDS
-        if outlook.begins_alone and member is None and (claim.has_leader or is_unused):
-            return Verdict.YIELDS
+            return Verdict.SELF_OUTDATED
+        if view.begins_alone and member is None and (claim.has_leader or is_unused):
+            return Verdict.SELF_OUTDATED
     if own.standing == Standing.EMPTY:
         return Verdict.WAITS if claim.standing == Standing.EMPTY else Verdict.COUNTS
     if claim.standing == Standing.EMPTY:
@@ -82,21 +82,21 @@ def _judge(outlook: Outlook, peer: int, claim: Claim, met: Met | None) -> Verdic
     if claim.lineage != own.lineage:
         is_new = claim.standing == Standing.FOUNDING and own.has_leader
         return Verdict.IS_FORGOTTEN if is_new else Verdict.OTHER_LINEAGE
-    if tells_another_history(outlook, claim):
+    if tells_another_history(view, claim):
         if claim.has_leader and not own.has_leader:
-            return Verdict.YIELDS
+            return Verdict.SELF_OUTDATED
         return Verdict.IS_FORGOTTEN if own.has_leader else Verdict.WAITS
-    if _counts(outlook, claim, named, met):
+    if _counts(view, claim, named, met):
         return Verdict.COUNTS
-    if outlook.replaced_at > outlook.applied_index:
+    if view.replaced_at > view.applied_index:
         return Verdict.WAITS
     is_certain = named or met is not None or claim.standing == Standing.FOUNDING
-    if own.has_leader and (is_certain or outlook.leads):
+    if own.has_leader and (is_certain or view.leads):
         return Verdict.IS_FORGOTTEN
     return Verdict.WAITS
 
 
-def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Verdict:
+def _judge_newcomer(member: Member | None, claim: Claim, met: LastSeen | None) -> Verdict:
     if member is None:
         return Verdict.WAITS
     if member.incarnation:
@@ -105,19 +105,19 @@ def _judge_newcomer(member: Member | None, claim: Claim, met: Met | None) -> Ver
     return Verdict.COUNTS if is_same and not member.votes else Verdict.WAITS
 
 
-def _counts(outlook: Outlook, claim: Claim, named: int, met: Met | None) -> bool:
-    if claim.last_index < outlook.acknowledged:
+def _counts(view: LocalView, claim: Claim, named: int, met: LastSeen | None) -> bool:
+    if claim.last_index < view.acknowledged:
         return False
     if met is not None and met.incarnation == claim.incarnation and met.life not in claim.lives:
         return False
-    if outlook.replaced_at <= outlook.applied_index and named == claim.incarnation != 0:
+    if view.replaced_at <= view.applied_index and named == claim.incarnation != 0:
         return True
-    if max(claim.named_at, claim.applied_index) < outlook.replaced_at:
+    if max(claim.named_at, claim.applied_index) < view.replaced_at:
         return False
-    if claim.named_at > outlook.applied_index:
+    if claim.named_at > view.applied_index:
         return True
     if named:
         return named == claim.incarnation
     if met is not None:
         return met.incarnation == claim.incarnation
-    return outlook.own.standing == claim.standing != Standing.SETTLED
+    return view.own.standing == claim.standing != Standing.SETTLED

@@ -25,8 +25,8 @@ from core.cluster.incarnations import (
     LIVES_MAX,
     NO_MEMBER,
     Claim,
-    Met,
-    Outlook,
+    LastSeen,
+    LocalView,
     Standing,
     Verdict,
     applicant,
@@ -225,25 +225,25 @@ class Shell:
             mine = End(node.id, node.life, before, claim, None, mine.knows_better)
             return Received(node, Greeting(2, mine, greeting.sender))
         assert mine.before is not None
-        outlook = self._outlook(node, peer, mine.before, claim)
+        view = self._outlook(node, peer, mine.before, claim)
         if mine.verdict in (None, Verdict.COUNTS):
-            judged = self._verdict(node, peer, outlook, mine.before, claim)
+            judged = self._verdict(node, peer, view, mine.before, claim)
             if judged is Verdict.COUNTS:
                 node = self._pinned(node, peer, claim)
             mine = End(*mine[:3], mine.claim or self.claim(node, peer), judged, mine.knows_better)
         if verdict is None:
             return Received(node, Greeting(3, mine, greeting.sender))
-        return self._settled(node, outlook, mine, greeting)
+        return self._settled(node, view, mine, greeting)
 
     def _before(self, node: Node, peer: int) -> Before:
         disk, standing = node.disk, self.own(node).standing
         match, met = node.contacts[peer].match, disk.known[peer].met
         return Before(match, disk.term, disk.applied_index, node.seen_applied, met, standing)
 
-    def _outlook(self, node: Node, peer: int, before: Before, claim: Claim) -> Outlook:
+    def _outlook(self, node: Node, peer: int, before: Before, claim: Claim) -> LocalView:
         disk, own = node.disk, self.own(node)
         replaced_at = disk.log.replaced_at.get(peer, 0)
-        return Outlook(
+        return LocalView(
             disk.applied.table,
             disk.applied_index,
             own,
@@ -257,12 +257,12 @@ class Shell:
         )
 
     def _verdict(
-        self, node: Node, peer: int, outlook: Outlook, before: Before, claim: Claim
+        self, node: Node, peer: int, view: LocalView, before: Before, claim: Claim
     ) -> Verdict:
         met = node.disk.known[peer].met
         if met != before.met and met != (claim.incarnation, claim.lives[-1]):
             return Verdict.AGAIN
-        return restrained(judge(outlook, peer, claim, met), self.conduct(node), claim)
+        return restrained(judge(view, peer, claim, met), self.conduct(node), claim)
 
     def _pinned(self, node: Node, peer: int, claim: Claim) -> Node:
         if self.lives_max == LIVES_MAX:
@@ -270,9 +270,9 @@ class Shell:
         pins = frozenset({claim.knows_life, node.life})
         return node.with_known(peer, node.disk.known[peer]._replace(pins=pins))
 
-    def _settled(self, node: Node, outlook: Outlook, end: End, greeting: Greeting) -> Received:
+    def _settled(self, node: Node, view: LocalView, end: End, greeting: Greeting) -> Received:
         """Act on both verdicts."""
-        other, own, mine = greeting.sender, outlook.own, end.verdict
+        other, own, mine = greeting.sender, view.own, end.verdict
         peer, claim, theirs = other.id, other.claim, other.verdict
         assert claim is not None
         assert mine is not None
@@ -280,7 +280,7 @@ class Shell:
         assert end.before is not None
         if theirs is not Verdict.COUNTS and end.before.standing != own.standing:
             theirs = Verdict.AGAIN
-        doubt = doubt_after(node.contacts[peer].doubt, outlook, claim, mine, theirs)
+        doubt = doubt_after(node.contacts[peer].doubt, view, claim, mine, theirs)
         step = step_after(own, claim, mine, theirs, doubt)
         if step is Step.STAYS:
             node = self._learned(noted(node, other), peer, claim, (mine, theirs), doubt)
@@ -294,7 +294,7 @@ class Shell:
                 return Received(node)
             node = opened(_admitted(node, peer, claim), peer, claim)
         elif node.leads and (
-            (waiting := applicant(outlook, claim, mine)) or claim.standing == Standing.EMPTY
+            (waiting := applicant(view, claim, mine)) or claim.standing == Standing.EMPTY
         ):
             node = node.with_contact(peer, node.contacts[peer]._replace(applicant=waiting))
         if greeting.sent == self.messages:
@@ -365,7 +365,7 @@ def noted(node: Node, theirs: End) -> Node:
 
 def opened(node: Node, peer: int, claim: Claim) -> Node:
     """Return a member that has durably accepted a directory, and opened its end."""
-    met = Met(claim.incarnation, claim.lives[-1])
+    met = LastSeen(claim.incarnation, claim.lives[-1])
     link = Claim(claim.incarnation, (), named_at=claim.named_at)
     node = node.with_known(peer, Known(met, 0, node.disk.known[peer].pins))
     return node.with_contact(peer, node.contacts[peer]._replace(link=link, applicant=0))

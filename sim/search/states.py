@@ -9,7 +9,7 @@ from enum import IntEnum, auto
 from typing import NamedTuple, TypeVar
 
 from core.cluster.conduct import Doubt
-from core.cluster.incarnations import Claim, Met, Verdict
+from core.cluster.incarnations import Claim, LastSeen, Verdict
 from sim.search.logs import NO_LOG, Log, Renaming
 
 SUCCESSOR = 1000
@@ -41,7 +41,7 @@ class Excuse(IntEnum):
 class Known(NamedTuple):
     """What a directory durably holds about another member."""
 
-    met: Met | None = None
+    met: LastSeen | None = None
     foreign_life: int = 0
     pins: frozenset[int] = frozenset()
 
@@ -140,7 +140,7 @@ class Before(NamedTuple):
     term: int
     applied_index: int
     seen_applied: tuple[tuple[int, int], ...]
-    met: Met | None
+    met: LastSeen | None
     standing: int
 
 

@@ -9,7 +9,7 @@ from random import Random
 
 from attrs import define, field
 
-from core.cluster.incarnations import Met, kept_lives
+from core.cluster.incarnations import LastSeen, kept_lives
 from net.event_loop.driver import Driver
 from net.event_loop.founding import FIRST_TERM
 from net.peers.consent import Consent
@@ -31,7 +31,7 @@ class Papers(KnownMembers):
 
     number: int = 0
     lives: tuple[int, ...] = ()
-    known: dict[int, Met] = field(factory=dict[int, Met])
+    known: dict[int, LastSeen] = field(factory=dict[int, LastSeen])
     record: Record = field(factory=Record, kw_only=True)
     consent: Consent = field(factory=_no_consent, init=False)
 

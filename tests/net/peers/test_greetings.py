@@ -405,7 +405,7 @@ def test_a_member_that_began_alone_yields_before_its_first_election() -> None:
     driver.node.state.members.clear()
     alone = greets(world, 1, 999, driver, began_alone=True, founding_index=1).greeter
     claims = [unknown_member(world, leader=leader).greeter.claim(1) for leader in (0, 2)]
-    assert [alone.judge(2, claim) is Verdict.YIELDS for claim in claims] == [True, True]
+    assert [alone.judge(2, claim) is Verdict.SELF_OUTDATED for claim in claims] == [True, True]
 
 
 def test_a_first_member_keeps_its_data_while_its_store_is_behind_the_others_joins() -> None:

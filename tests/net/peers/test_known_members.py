@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from core.cluster.incarnations import Met
+from core.cluster.incarnations import LastSeen
 from core.cluster.landmarks import LANDMARKS_MAX
 from net.peers.known_members import COPY_BYTES, MEMBERS_MAX, KnownMembers
 from sim.environment.disk import PowerLost, SimDisk
@@ -15,11 +15,11 @@ def test_what_was_noted_last_is_there_after_a_restart() -> None:
     disk.make_directory("/data")
     known = KnownMembers(disk, "/data")
     assert known.met(1) is None
-    assert known.meet(1, Met(5, 6))
-    assert known.meet(2, Met(7, 8))
-    assert known.meet(1, Met(5, 9))
+    assert known.meet(1, LastSeen(5, 6))
+    assert known.meet(2, LastSeen(7, 8))
+    assert known.meet(1, LastSeen(5, 9))
     again = KnownMembers(disk.restart("none"), "/data")
-    assert (again.met(1), again.met(2), again.met(3)) == (Met(5, 9), Met(7, 8), None)
+    assert (again.met(1), again.met(2), again.met(3)) == (LastSeen(5, 9), LastSeen(7, 8), None)
 
 
 def test_a_torn_note_leaves_what_was_known_before() -> None:
@@ -27,13 +27,13 @@ def test_a_torn_note_leaves_what_was_known_before() -> None:
         disk = SimDisk(Random(seed))
         disk.make_directory("/data")
         known = KnownMembers(disk, "/data")
-        known.meet(1, Met(5, 6))
+        known.meet(1, LastSeen(5, 6))
         disk.faults.power_loss_at = disk.operations + 1 + seed % 2
         with pytest.raises(PowerLost):
-            known.meet(1, Met(5, 7))
+            known.meet(1, LastSeen(5, 7))
         disk.faults.power_loss_at = None
         again = KnownMembers(disk.restart("some"), "/data")
-        assert again.met(1) in (Met(5, 6), Met(5, 7))
+        assert again.met(1) in (LastSeen(5, 6), LastSeen(5, 7))
 
 
 def test_a_full_disk_takes_notes_and_its_file_never_grows() -> None:
@@ -42,9 +42,9 @@ def test_a_full_disk_takes_notes_and_its_file_never_grows() -> None:
     known = KnownMembers(disk, "/data")
     disk.faults.capacity_bytes = disk.used_bytes
     for member in range(MEMBERS_MAX + 10):
-        assert known.meet(member, Met(member, member))
+        assert known.meet(member, LastSeen(member, member))
     assert known.met(0) is None
-    assert known.met(MEMBERS_MAX) == Met(MEMBERS_MAX, MEMBERS_MAX)
+    assert known.met(MEMBERS_MAX) == LastSeen(MEMBERS_MAX, MEMBERS_MAX)
     assert disk.size_bytes("/data/peers") == 2 * COPY_BYTES
 
 
@@ -55,7 +55,7 @@ def test_notes_are_read_again_and_the_fullest_record_fits_a_copy() -> None:
     known.keep_landmarks([(each, each) for each in range(LANDMARKS_MAX)])
     known.admit(9)
     for member in range(1, MEMBERS_MAX + 5):
-        known.meet(member, Met(member, 1), (2, 3))
+        known.meet(member, LastSeen(member, 1), (2, 3))
         known.mark_foreign(member, 4)
     assert KnownMembers(disk, "/d").record == known.record
     assert (len(disk.image("/d/peers")), known.record.admitted_at) == (2 * COPY_BYTES, 9)
