@@ -153,7 +153,8 @@ class Node:
 
         Without a leader the rounds wait here, until there is one or their reads time out.
         """
-        reads, self.commands.admission.reads.turn_work = self.queries.pending, 0
+        self.commands.admission.reads.turn_work = 0
+        reads = self.queries.pending
         if not reads.has_new():
             return ()
         numbers = reads.begin(has_leader=not self._timeouts.wants_leader())
@@ -194,8 +195,9 @@ class Node:
         state = self.state
         if state.change_count >= state.deltas.due_at or (scrubs and not is_scrubbed(state)):
             return True
-        queries, admission = self.queries, self.commands.admission
-        return queries.long_reads.has_work() or self.hub.has_work() or admission.has_work()
+        if self.hub.unsynced and self.hub.has_work():
+            return True
+        return self.queries.long_reads.has_work() or self.commands.admission.has_work()
 
     @property
     def is_scrub_awaited(self) -> bool:

@@ -55,7 +55,8 @@ class Applier:
         """Apply the pack at (index, term); return its changes in order."""
         state, count = self._node.state, len(commands)
         puts = usual_puts(_without_users(commands) if state.auth.enabled else commands)
-        if count >= COMMANDS_MIN:
+        is_long = count >= COMMANDS_MIN
+        if is_long:
             state.index.prefetch([put[0] for put in puts if put is not None])
         changes: list[Version] = []
         remaining, at = iter(puts), 0
@@ -66,6 +67,10 @@ class Applier:
                 may_refuse = state.alarms or state.auth.enabled
                 allowed = _allowed(state, commands, at, remaining) if may_refuse else remaining
                 versions = put_each(state, allowed)
+                if len(versions) == count:  # The whole pack (hot path).
+                    self._proposals.settle_puts(commands, applied_puts(puts, versions))
+                    changes = versions
+                    break
                 end = at + len(versions)
                 self._proposals.settle_puts(commands[at:end], applied_puts(puts[at:end], versions))
                 changes += versions
@@ -73,7 +78,7 @@ class Applier:
                     break
             changes += self._apply(commands[at], index, term)
             at += 1
-        if count >= COMMANDS_MIN:
+        if is_long:
             state.deltas.applied(changes)
         return changes
 

@@ -73,6 +73,9 @@ class ChangeLog:
 
     def extend(self, changes: Sequence[Version], superseded: list[int] | None = None) -> None:
         """Add revisions with one put each. `superseded`: as for `append`; None if all are 0."""
+        if len(changes) == 1:  # A lone write (hot path): a third of the cost of the slices below.
+            self.append(changes[0], superseded[0] if superseded else 0, 0)
+            return
         done = 0
         while done < len(changes):
             revision = self.last + 1

@@ -155,13 +155,17 @@ def put_each(state: State, puts: Iterator[UsualPut | None]) -> list[Version]:
         replaced.append(previous)
     if not versions:
         return versions
-    made, gone = totals_of(versions, state.chain_hash), totals_of(replaced, 0)
-    state.chain_hash = made.chain_hash
-    state.live_hash = (state.live_hash + made.hash_sum - gone.hash_sum) & HASH_MASK
-    state.resident_bytes += sum(made.sizes) + sum(map(len, created)) + len(created) * KEY_COST_BYTES
+    hash_sum, state.chain_hash, sizes = totals_of(versions, state.chain_hash)
+    resident_bytes, superseded = state.resident_bytes + sum(sizes), None
+    if len(created) < len(versions):
+        replaced_hash_sum, _, superseded = totals_of(replaced, 0)
+        hash_sum -= replaced_hash_sum
     if created:
+        resident_bytes += len(b"".join(created)) + len(created) * KEY_COST_BYTES
         index.order(created)
-    state.changes.extend(versions, gone.sizes)
+    state.live_hash = (state.live_hash + hash_sum) & HASH_MASK
+    state.resident_bytes = resident_bytes
+    state.changes.extend(versions, superseded)
     state.revision = main
     state.logged_count = state.change_count = number
     return versions

@@ -51,9 +51,8 @@ _command: Callable[[CommandReceived], Command] = itemgetter(1)
 def are_harmless(received: Sequence[CommandReceived]) -> bool:
     """Whether `is_harmless` holds for all these commands."""
     # Usual puts are harmless, and the native module recognises them at a fraction of the cost.
-    commands = [*map(_command, received)]
-    unnamed = [*map(new, repeat(Proposed), zip(repeat(None), commands))]
-    return all(usual_puts(unnamed)) or all(map(is_harmless, map(plain, commands)))
+    unnamed = tuple(map(new, repeat(Proposed), zip(repeat(None), map(_command, received))))
+    return all(usual_puts(unnamed)) or all(is_harmless(plain(each.command)) for each in received)
 
 
 def is_harmless(command: Command) -> bool:
@@ -62,10 +61,12 @@ def is_harmless(command: Command) -> bool:
         return not command.ignore_value
     if type(command) is not Txn:
         return type(command) in _NEVER_REFUSED
+    if usual_puts((new(Proposed, (None, command)),))[0]:  # At half the cost of the rest (hot path).
+        return True
     compares, success, failure = command
     if len(compares) > 1 or len(success) > 1 or len(failure) > 1:
         return False
-    for part in compares + success + failure:  # hot path
+    for part in compares + success + failure:
         if isinstance(part, Put):
             if part.ignore_value:
                 return False

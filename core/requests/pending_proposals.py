@@ -104,14 +104,15 @@ class PendingProposals:
             self._effects.append(new(Reply, (waiter, answer)))
 
     def settle_puts(self, puts: Sequence[Proposed], results: list[Applied]) -> None:
-        """Emit the results of usual puts, each followed by the reply if its client is here."""
+        """Emit the result of each usual put, and the reply if its client waits here."""
         effects, waiters, own = self._effects, self.waiters, self._origin
         if not waiters:
             effects += results
             return
-        for ((origin, sequence), _), applied in zip(puts, results, strict=True):
+        for at, applied in enumerate(results):
             effects.append(applied)
-            if origin == own and (token := waiters.pop(sequence, None)) is not None:
+            name = puts[at].id
+            if name.origin == own and (token := waiters.pop(name.sequence, None)) is not None:
                 effects.append(new(Reply, (token, applied.answer)))
 
     def fail(self, sequence: int, failure: Failure) -> None:
