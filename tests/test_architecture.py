@@ -116,8 +116,8 @@ ITS_WHOLE = {
 }
 """Parts of one object that name the type of the whole: a connection is too long for one file."""
 
-IMPORT_SYSTEM = "core/old_paths.py"
-"""The one file of the core that may touch more: it speaks of modules that are no longer there."""
+IMPORT_SYSTEM = ("core/old_paths.py", "core/old_imports.py")
+"""The files of the core that may touch more: they speak of modules that are no longer there."""
 
 LINES_MAX = 800
 FUNCTION_LINES_MAX = 60
@@ -182,7 +182,7 @@ def test_the_core_can_tell_no_time_roll_no_dice_and_touch_nothing() -> None:
     standard = {
         name
         for source in sources("core")
-        if source.path != IMPORT_SYSTEM
+        if source.path not in IMPORT_SYSTEM
         for name in source_roots(source) & sys.stdlib_module_names
     }
     assert standard == CORE_STDLIB
@@ -227,7 +227,7 @@ def test_a_module_that_a_docstring_names_exists() -> None:
     assert not [
         f"{source.path} speaks of {found}"
         for source in sources()
-        if source.path != IMPORT_SYSTEM
+        if source.path not in IMPORT_SYSTEM
         for text in docstrings(source.tree)
         for found in NAMED.findall(text)
         if not is_there(found)

@@ -28,7 +28,7 @@ MODULES = (
     "server/process/recover.py", "server/process/incarnation.py", "net/event_loop/store_buffer.py",
     "net/event_loop/outbox.py",
 )  # fmt: skip
-LEFT_OUT = ("core/old_paths.py", "core/mvcc/invariants.py", "net/raft/pysyncobj/")
+LEFT_OUT = ("core/old_", "core/mvcc/invariants.py", "net/raft/pysyncobj/")
 """Import paths of earlier releases, checks for tests, and the engine that is not the default."""
 EQUIVALENT = Path(__file__).with_name("equivalent.toml")
 
