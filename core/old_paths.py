@@ -475,8 +475,17 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         **{
             f"Driver.{name}": f"net.retired.driver.{name}"
             for name in (
-                "append_batch", "append_switch", "clock_us", "disk_full", "is_reserve_gone",
-                "on_disk_full", "on_standing_aside", "replay", "send_now", "sync_here", "turn",
+                "append_batch",
+                "append_switch",
+                "clock_us",
+                "disk_full",
+                "is_reserve_gone",
+                "on_disk_full",
+                "on_standing_aside",
+                "replay",
+                "send_now",
+                "sync_here",
+                "turn",
             )
         },
     },  # fmt: skip
@@ -518,7 +527,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "Elections": "ElectionTimer",
     },
     "net.raft.engine": {
-        "OWED_MS": "net.raft.disk_faults.OWED_MS",
+        "OWED_MS": "net.raft.disk_faults.TERM_RETRY_MS",
         "RaftEngine.take_as_leader": "net.retired.raft.take_as_leader",
         "TERMS_AHEAD_MAX": "net.raft.dispatch.TERMS_AHEAD_MAX",
     },
@@ -543,6 +552,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "Leader.offered": "forwarded",
         "Leader.pong": "probe_answered",
         "Leading": "Leader",
+        "ORDERS_MAX": "FORWARDED_MAX",
         "Handover": "LeadershipTransfer",
     },
     "net.raft.messages": {

@@ -1,11 +1,11 @@
 """The entries behind a snapshot in transfer: kept on disk, and sent from there after it.
 
-Without them a follower that is slower to receive a snapshot than the leader is to cut its log would
+If a transfer takes longer than the time between two cuts of the log, its receiver would otherwise
 need the next snapshot at once, for ever. The log in memory is cut as usual; only the journal keeps
 more. A follower's hold on it ends when
 
-* it has caught up: a cut finds that it needs nothing of what is cut;
-* it has made no progress for `PATIENCE_MS`, unless its transfer runs, which the shell watches;
+* it has caught up: at a cut, the log in memory still has all that it needs;
+* it has made no progress for `STALL_MS`, outside a transfer, which `net.peers` times;
 * the backlog outgrows `RaftConfig.backlog_bytes`, or the disk runs short of room;
 * this member no longer leads.
 """
@@ -22,7 +22,8 @@ from net.raft.progress import Progress
 from net.raft.replica import Replica
 from net.raft.replicator import Entry
 
-PATIENCE_MS = 30_000
+STALL_MS = 30_000
+"""A follower that makes no progress for so long loses its hold."""
 BACKLOG_BYTES_MIN = 1 << 30
 """Lower bound of a member's limit. The limit is its quota, since a transfer grows with that."""
 
@@ -91,7 +92,7 @@ class Backlog:
         if (hold := self._holds.get(member)) is not None:
             hold.is_in_transfer = False
             if succeeded or hold.ends_ms is None:
-                hold.ends_ms = self.replica.now_ms + PATIENCE_MS
+                hold.ends_ms = self.replica.now_ms + STALL_MS
 
     def release(self) -> None:
         """End all holds."""
@@ -107,7 +108,7 @@ class Backlog:
         for member, hold in list(holds.items()):
             match = progress[member].match
             if match > hold.index:
-                hold.index, hold.is_in_transfer, hold.ends_ms = match, False, now_ms + PATIENCE_MS
+                hold.index, hold.is_in_transfer, hold.ends_ms = match, False, now_ms + STALL_MS
             held_bytes = sum(size for index, size in cuts if index > hold.index)
             is_too_large = held_bytes > self.replica.config.backlog_bytes
             if match >= self.replica.log.base_index or is_too_large or hold.has_ended(now_ms):

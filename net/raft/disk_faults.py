@@ -2,7 +2,7 @@
 
     the disk          an only voter                       any other member
     is full           drops the refused entries           holds entries in memory (`net.raft.room`)
-    refuses a term    writes it again every `OWED_MS`     the same
+    refuses a term    writes it again later               the same
     hangs             waits                               as leader steps down, if the others commit
 
 An only voter that has dropped entries leads on only if no other member can have them. Else it
@@ -19,7 +19,7 @@ from net.raft.snapshots import Snapshots
 from net.raft.states import LEADER
 from net.raft.stepping_down import SteppingDown
 
-OWED_MS = 500
+TERM_RETRY_MS = 500
 """How often a term that the full disk refused is written again."""
 
 
@@ -59,12 +59,12 @@ class DiskFaults:
             keep = replica.withdraw(given.sequence)
             replica.membership.truncated(keep + 1)
             self.leader.withdraw(keep)
-            self.retry_ms = replica.now_ms + OWED_MS
+            self.retry_ms = replica.now_ms + TERM_RETRY_MS
             if not self.leader.may_reuse_indexes:
                 self.roles.resign()
         else:
             # The first refused write had entries. Without them the term may fit: try at once.
-            self.retry_ms = replica.now_ms + (OWED_MS if replica.room.is_held else 0)
+            self.retry_ms = replica.now_ms + (TERM_RETRY_MS if replica.room.is_held else 0)
             replica.hold(given.sequence)
         self.leader.backlog.release()
         self.snapshots.cut(given.durable)

@@ -151,7 +151,7 @@ class RaftEngine:
 
     @property
     def landmarks(self) -> Sequence[tuple[int, int]]:
-        """The landmarks of the committed entries that the log holds."""
+        """Some (index, term) of committed entries, to compare logs: `core.cluster.landmarks`."""
         log = self._replica.log
         return of_log(log.base_index, self._replica.commit, log.term_at)
 

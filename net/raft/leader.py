@@ -28,7 +28,7 @@ from net.raft.replica import Replica
 from net.raft.replicator import Change, ChangeKind, ChangeMember, Entry, Outcome
 from net.raft.states import HELD_IN_MEMORY, LEADER, PROBE, SNAPSHOT
 
-ORDERS_MAX = 4_096
+FORWARDED_MAX = 4_096
 """How many forwarded proposals a leader remembers, to recognise one that arrives twice."""
 COMMIT_MS = 2
 """How long a new commit index waits to be sent with the next entries, under steady proposals."""
@@ -43,7 +43,9 @@ class LeadershipTransfer:
     token: int
     target: int
     due_ms: int
+    """When it fails, unless another member leads by then."""
     asked_ms: int = 0
+    """When TimeoutNow was last sent; 0 for never."""
 
 
 @define
@@ -69,15 +71,15 @@ class Leader:
     _asked_ms: int = 0
     """When the ReadIndex round under way was last sent."""
     _asked_few: bool = False
-    """Whether it was sent to just as many voters as a majority needs."""
+    """Whether that round was sent to just as many voters as a majority needs."""
     _committed_ms: int = 0
     """When an entry was last committed."""
     _expects_next_proposal: bool = field(default=False, alias="goes_on")
     """Whether the last proposal came soon after a commit, as those of a sequential writer do."""
     soon_ms: int | None = None
-    """The next time for held commit indexes and read rounds, in ms; None without any."""
-    _beaten_ms: int = 0
-    """When heartbeats were last due; it counts while no follower is connected."""
+    """When a commit index that was held back, or a ReadIndex round, is due; None without any."""
+    _heartbeats_ms: int = field(default=0, alias="beaten_ms")
+    """When heartbeats were last due. It paces the steps of a leader that has no link."""
     _packed: tuple[int, int, bytes] = (0, 0, b"")
     """The entries that were encoded last: first index, count, bytes."""
     _checked_voters: list[int] | None = field(default=None, init=False)
@@ -260,10 +262,10 @@ class Leader:
         due_ms = follower.held_ms + COMMIT_MS
         if replica.now_ms >= due_ms:
             return True
-        self._expect(due_ms)
+        self._step_by(due_ms)
         return False
 
-    def _expect(self, due_ms: int) -> None:
+    def _step_by(self, due_ms: int) -> None:
         self.soon_ms = due_ms if self.soon_ms is None else min(self.soon_ms, due_ms)
 
     def acknowledged(self, peer: int, ack: AppendEntriesResponse) -> None:
@@ -325,12 +327,12 @@ class Leader:
         return index
 
     def forwarded(self, peer: int, message: ForwardedProposal) -> None:
-        """Append a follower's forwarded proposal. It may repeat a refused one, same token."""
+        """Append a forwarded proposal once, and answer it. A refused one may come again."""
         asked = peer, message.token
         if asked not in self._forwarded_index and (index := self._append_forwarded(message)):
             self._forwarded_index[asked] = index
             self.follower(peer).forwarded = index
-            if len(self._forwarded_index) > ORDERS_MAX:
+            if len(self._forwarded_index) > FORWARDED_MAX:
                 del self._forwarded_index[next(iter(self._forwarded_index))]
         self.answer(peer, message)
 
@@ -402,9 +404,9 @@ class Leader:
             return True
         if not membership.votes(change.member):
             return True
-        left = [each for each in membership.voters if each != change.member]
-        there = [each for each in left if each == me or self.follower(each).is_linked]
-        return len(there) > len(left) // 2
+        remaining = [each for each in membership.voters if each != change.member]
+        reached = [each for each in remaining if each == me or self.follower(each).is_linked]
+        return len(reached) > len(remaining) // 2
 
     def applied(self, index: int) -> None:
         """Handle an entry that was given out to be applied."""
@@ -417,14 +419,14 @@ class Leader:
         replica = self.replica
         has_begun = replica.role is LEADER and replica.log.last_term == replica.term
         has_sent = any(follower.stamp for follower in self.progress.values())
-        return has_begun and replica.is_only_member and not has_sent
+        return has_begun and replica.membership.only_member == replica.me and not has_sent
 
     def withdraw(self, keep: int) -> None:
         """Resolve the proposals after `keep`, which the disk refused.
 
         They are refused for certain only in a cluster of one: other members may hold them.
         """
-        alone = self.replica.is_only_member
+        alone = self.replica.membership.only_member == self.replica.me
         for index in [index for index in self._tokens if index > keep]:
             self.replica.out.resolved.append(Outcome(self._tokens.pop(index), refused=alone))
 
@@ -451,7 +453,7 @@ class Leader:
         replica, rounds = self.replica, self.rounds
         commit = replica.known_commit
         may_begin = rounds.held and replica.log.term_at(commit) == replica.term
-        if may_begin and not rounds.begun and replica.is_only_member:
+        if may_begin and not rounds.begun and replica.membership.only_member == replica.me:
             for asker in rounds.take_all():  # Its own confirmation is a majority.
                 self._answer_read(asker, commit)
         elif may_begin:
@@ -465,7 +467,7 @@ class Leader:
             if rounds.under_way and replica.now_ms >= self._round_due_ms():
                 self._send_probes(few=False)
         if self._asked_few and rounds.under_way:
-            self._expect(self._round_due_ms())
+            self._step_by(self._round_due_ms())
 
     def _round_due_ms(self) -> int:
         timing = self.replica.config.timing
@@ -516,8 +518,8 @@ class Leader:
         self.soon_ms = None
         if not self.replicate():
             return False
-        if self._beaten_ms + replica.config.timing.heartbeat_ms <= replica.now_ms:
-            self._beaten_ms = replica.now_ms
+        if self._heartbeats_ms + replica.config.timing.heartbeat_ms <= replica.now_ms:
+            self._heartbeats_ms = replica.now_ms
         for follower in self.progress.values():
             if (
                 follower.state is SNAPSHOT
@@ -526,7 +528,7 @@ class Leader:
             ):
                 self._catch_up(follower)
         if self.transfer is not None:
-            self._hand_over(self.transfer)
+            self._advance_transfer(self.transfer)
         return True
 
     def _catch_up(self, follower: Progress) -> None:
@@ -551,15 +553,15 @@ class Leader:
             ):
                 oldest_ms = follower.sent_ms
         heartbeat_ms = self.replica.config.timing.heartbeat_ms
-        return (self._beaten_ms if oldest_ms is None else oldest_ms) + heartbeat_ms
+        return (self._heartbeats_ms if oldest_ms is None else oldest_ms) + heartbeat_ms
 
     def next_deadline_ms(self) -> int | None:
         """Return when the next heartbeat is due, in ms; None in a cluster of one."""
-        if self.replica.is_only_member and not self._leaving:
+        if self.replica.membership.only_member == self.replica.me and not self._leaving:
             return None
         return self._next_beat_ms()
 
-    def _hand_over(self, transfer: LeadershipTransfer) -> None:
+    def _advance_transfer(self, transfer: LeadershipTransfer) -> None:
         """Send TimeoutNow once the target has the whole log; give up after an election timeout."""
         replica = self.replica
         if replica.now_ms >= transfer.due_ms:

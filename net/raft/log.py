@@ -31,8 +31,7 @@ class RaftLog:
         self._fresh: list[Entry] = []
         """Entries that are in no persist yet."""
         self._truncated: int | None = None
-        """Index from which the disk holds entries that were truncated here, if no persist says so
-        yet."""
+        """Index from which the next persist must truncate the journal; None if it need not."""
         self.durable = self.last_index
         """Index of the newest entry that is durable."""
         self.size_bytes = sum(len(entry.payload) for entry in self._entries)
@@ -194,17 +193,12 @@ class RaftLog:
 
         The next persist truncates them on disk as well, if they replaced other entries.
         """
-        truncated = [] if self._truncated is None else [self._truncated]
-        while self._unsynced and self._unsynced[-1][0] >= sequence:
-            _, _, where = self._unsynced.pop()
-            truncated += [] if where is None else [where]
-        keep = max([self.durable, *(upto for _, upto, _ in self._unsynced)])
+        keep = self._take_back(sequence)
         position = keep - self.base_index
         self.size_bytes -= sum(len(entry.payload) for entry in self._entries[position:])
         del self._entries[position:]
         self.last_index = self.base_index + len(self._entries)
         self._fresh.clear()
-        self._truncated = min(truncated, default=None)
         return keep
 
     def hold(self, sequence: int) -> int:
@@ -212,14 +206,20 @@ class RaftLog:
 
         Return their size in bytes.
         """
+        self._fresh = self._entries[self._take_back(sequence) - self.base_index :]
+        return sum(len(entry.payload) for entry in self._fresh)
+
+    def _take_back(self, sequence: int) -> int:
+        """Forget the persists from `sequence` on, but not their truncations.
+
+        Return the last index that the earlier persists write.
+        """
         truncated = [] if self._truncated is None else [self._truncated]
         while self._unsynced and self._unsynced[-1][0] >= sequence:
             _, _, where = self._unsynced.pop()
             truncated += [] if where is None else [where]
-        keep = max([self.durable, *(upto for _, upto, _ in self._unsynced)])
-        self._fresh = self._entries[keep - self.base_index :]
         self._truncated = min(truncated, default=None)
-        return sum(len(entry.payload) for entry in self._fresh)
+        return max([self.durable, *(upto for _, upto, _ in self._unsynced)])
 
     def cut(self, index: int) -> bool:
         """Drop the entries up to an index; return whether there were any. Cost O(entries)."""

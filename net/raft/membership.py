@@ -1,9 +1,9 @@
 """The cluster's configuration as one member's log has it: a change applies once it is appended.
 
-A truncated change takes its configuration with it. A change before the base of the log becomes
-part of the base configuration. A member that joins has none: it takes no entries before its first
-snapshot, else it would take the changes in its log for the whole configuration. A founder's log
-starts with entries that add the founders.
+A change that is truncated is undone. A change before the base of the log becomes part of the base
+configuration. A founder's log starts with entries that add the founders. A member that joins has no
+configuration: it needs those entries or a snapshot first, else it would take the later changes in
+its log for the whole configuration.
 """
 
 from collections.abc import Iterable
@@ -60,15 +60,15 @@ class Membership:
         """Ids of the voters, ascending."""
         self.majority = len(self.voters) // 2 + 1
         """How many voters are a majority."""
+        self.only_member = next(iter(members)) if len(members) == 1 else 0
+        """The id of the member in a cluster of one, without even a learner; else 0."""
 
     @property
     def is_known(self) -> bool:
         """Whether there is a configuration.
 
-        A member without one accepts no entries but the founders'.
-
-        Changes in a log without a base configuration are those of its founders: of a new cluster,
-        of a restored one, or of a single member whose release did not store members.
+        A member without one accepts only a log that begins with the entries that add the founders:
+        of a new cluster, of a restored one, or of a single member whose release stored no members.
         """
         return bool(self.members)
 

@@ -20,6 +20,7 @@ WINDOW_MESSAGES = 64
 WINDOW_BYTES = 8 << 20
 """Flow control: at most so many messages and bytes of entries without an answer."""
 SNAPSHOT_AGAIN_MS = 1_000
+"""A snapshot whose transfer failed is sent again after so long."""
 SNAPSHOT_LOST_MS = 30_000
 """After so long without a report, a snapshot that was being sent is sent again."""
 
@@ -55,6 +56,7 @@ class Progress:
     _starts_in_probe: bool = field(default=False, alias="must_send", repr=False, eq=False)
     _starts_in_snapshot: bool = field(default=False, alias="wants_snapshot", repr=False, eq=False)
     state: ProgressState = field(init=False)
+    """The two fields above only choose its first value, as the constructor of 0.1.1 did."""
     lacks_room: bool = field(default=False, kw_only=True)
     """Whether it reported that its disk has no room: it stores nothing new, and cannot lead."""
     snapshot_ms: int = 0
@@ -65,6 +67,7 @@ class Progress:
     """(stamp, bytes) of the messages with entries that it has not answered."""
     _in_flight_bytes: int = 0
     _rewound_to: int = 0
+    """Where `next` was last moved back to."""
 
     def __attrs_post_init__(self) -> None:
         sending = PROBE if self._starts_in_probe else REPLICATE
@@ -82,7 +85,7 @@ class Progress:
             self.become(REPLICATE)
 
     def begin(self, now_ms: int, next_index: int) -> None:
-        """Reset at the start of a leader's term: assume that the follower holds the whole log."""
+        """Forget all about its log, in a new term or for a new member; probe it at `next_index`."""
         self.match = 0
         self.next, self.commit_sent = next_index, -1
         self.forwarded = self.held_ms = self.confirmed = 0

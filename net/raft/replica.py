@@ -84,7 +84,7 @@ class Replica:
     hard_state: HardState
     applied: int
     commit: int
-    """Committed and durable here; without disk space, committed and held in memory here."""
+    """Up to where entries were given out: committed, and durable here unless the disk is full."""
     leader: int = 0
     """The leader of the current term, as far as this member follows one or leads; 0 for none."""
     now_ms: int = 0
@@ -107,7 +107,7 @@ class Replica:
     is_hard_state_dirty: bool = field(default=False, alias="has_voted")
     """Whether term or vote changed since the last persist."""
     term_write_failed: bool = field(default=False, alias="owes_term")
-    """Whether the disk was too full to write the term."""
+    """Whether a full disk refused the current term and vote, so that they must be written again."""
     room: Room = field(factory=Room)
     """Whether the disk has room for entries."""
     decisions: object = field(default=None, init=False, repr=False, eq=False)
@@ -127,12 +127,6 @@ class Replica:
     def is_only_voter(self) -> bool:
         """Whether this member alone is a majority."""
         return self.membership.voters == [self.me]
-
-    @property
-    def is_only_member(self) -> bool:
-        """Whether the cluster has no other member, not even a learner."""
-        members = self.membership.members
-        return len(members) == 1 and self.me in members
 
     def enter(self, now_ms: int) -> None:
         """Begin a step: set the time and an empty output."""
@@ -154,7 +148,7 @@ class Replica:
     # Output.
 
     def send(self, peer: int, message: Message, vouches_for: int = 0) -> None:
-        """Send a message once the term, and the entry that it acknowledges, are durable here."""
+        """Send a message once the term, and the log up to `vouches_for`, are durable here."""
         self.out.messages.append((peer, encode(message), vouches_for))
 
     def gated(self) -> list[tuple[int, bytes, int]]:

@@ -105,7 +105,7 @@ class DiskState(Enum):
 
     KEEPS_UP = "keeps up"
     SLOW = "slow"
-    """A write has waited for an election timeout. No other member does better, so this serves."""
+    """A write has waited for an election timeout, but the others commit nothing either."""
     HUNG = "hung"
     """As `SLOW`, but for so long that writes time out."""
     LEFT_BEHIND = "left behind"
@@ -160,9 +160,9 @@ class SnapshotInstalled:
 class ChangeMember(NamedTuple):
     """A proposal that changes the membership, for the leader alone.
 
-    `payload` holds the one command that tells the core (`net.raft.changes` frames it with the
-    change). It is refused at once while another change is open, or before this term has committed
-    an entry.
+    `payload` is a pack with the command for the core; `net.raft.changes` puts the change before
+    it. It is refused at once while another change is open, or before this term has committed an
+    entry.
     """
 
     token: int
@@ -340,7 +340,7 @@ class Replicator(Protocol):
 
     @property
     def landmarks(self) -> Sequence[tuple[int, int]]:
-        """The landmarks (`core.cluster.landmarks`) of the committed entries that the log holds."""
+        """Some (index, term) of committed entries, to compare logs: `core.cluster.landmarks`."""
         ...
 
     def match_of(self, member: int) -> int:

@@ -19,11 +19,11 @@ from net.raft.states import (
 HELD_BYTES_MAX = 16 << 20
 """Limit of the entries that are held in memory alone.
 
-Once the member is needed after all, journal and store write them twice over, out of a reserve of
-64 MiB.
+If the member's disk is needed after all, both journal and store write them
+into a reserve of 64 MiB.
 """
 MESSAGE_BYTES = 256
-"""About what a follower keeps for each message behind a hanging sync: its answer may wait too."""
+"""Approximate memory of a response that waits for a hanging sync."""
 NEEDED_ELECTIONS = 3
 """Election timeouts without progress after which the member's disk is needed; a restart of another
 member takes less."""
@@ -42,6 +42,7 @@ class Room:
     _moved_ms: int = 0
     """When an entry was last committed, or none was waiting to be."""
     space: Space = field(init=False)
+    """The first two fields only choose its first value, as the constructor of 0.1.1 did."""
     disk: DiskState = field(default=DiskState.KEEPS_UP, init=False)
     _piled: tuple[int, int] = field(default=(0, 0), init=False)
     """(durable index, bytes received while that has not moved)."""

@@ -1,7 +1,7 @@
 """What a follower may send while its full disk refuses even the new term, as btrfs and ZFS do.
 
-It gives no vote, so after a crash it may return to the older term. These messages stay true then,
-and with them it goes on applying entries from memory, answering reads and forwarding writes:
+After a crash it would return to the older term; that is safe, as it has given no vote. It sends
+only messages that stay true then. They let it apply entries, answer reads and forward writes:
 
 * requests to the leader, and the confirmation that it knows no later term;
 * rejections of entries, and acknowledgements of committed ones, which no leader truncates.

@@ -16,7 +16,7 @@ from attrs import define
 
 from net.raft import messages as wire, progress, replicator as raft
 from net.raft.changes import change_of
-from net.raft.disk_faults import OWED_MS
+from net.raft.disk_faults import TERM_RETRY_MS
 from net.raft.messages import Message
 from net.raft.replica import Timing
 from net.raft.replicator import ChangeKind, Configuration, RaftInput, RaftOutput
@@ -141,7 +141,7 @@ class Conduct:
 
     def _may_be_silent(self) -> bool:
         """Whether its disk may have refused its term, without which it sends nothing."""
-        return self._now_ms - self._refused_ms <= OWED_MS
+        return self._now_ms - self._refused_ms <= TERM_RETRY_MS
 
     def _follower(self, peer: int) -> _Follower:
         return self._followers.get(peer) or self._followers.setdefault(peer, _Follower())

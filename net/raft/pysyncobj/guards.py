@@ -9,10 +9,10 @@ reaches the library so that none of them can occur; each row names those that it
     G3   a member commits no further than the message itself has shown logs to be equal  V1 V3
     G4   what it acknowledges is computed here, from that same comparison                V1 V4
     G5   a rejection moves `next` back only if it answers a message sent after the last
-         such move (or an earlier one, and goes further back: `Follower.rewinds`), never
+         such move (or an earlier one, and goes further back: `Progress.rewinds`), never
          below what the member is known to hold; a success moves nothing back            V7
-    G6   a leader counts another no further than it is durable itself, and so itself only
-         once it is; or than a majority without it is (`countable`)
+    G6   the library counts its own entries before they are durable; so it is told of other
+         members' entries only up to its own durable index, or a majority's (`countable`)
     G7   one vote per member and term, and only of voters
     G8   answers of peers that are not members are dropped
     G9   snapshots never travel through the library: it does not send to a member that
@@ -32,7 +32,7 @@ from attrs import define, field
 
 from net.raft.log import RaftLog
 from net.raft.messages import AppendEntries, RequestVote
-from net.raft.pysyncobj.library import Command, Message as Said
+from net.raft.pysyncobj.library import Command, Message as LibraryMessage
 from net.raft.replicator import Entry
 
 _NO_TERM = -1
@@ -40,8 +40,8 @@ _NO_TERM = -1
 
 def append(
     message: AppendEntries, fresh: Sequence[Entry], log: RaftLog, *, matched: int, origin: int
-) -> Said:
-    """Return the library's form of an Append: the entries that the log lacks, or a heartbeat.
+) -> LibraryMessage:
+    """Return an AppendEntries for the library: the entries that the log lacks, or a heartbeat.
 
     `matched`: up to where both logs are equal afterwards (G3).
     """
@@ -56,8 +56,8 @@ def append(
     }
 
 
-def sign_of_life(term: int, log: RaftLog, *, origin: int) -> Said:
-    """Return a heartbeat for the library, of an Append whose entries it cannot use."""
+def sign_of_life(term: int, log: RaftLog, *, origin: int) -> LibraryMessage:
+    """Return a heartbeat that makes the library follow in `term`, and changes no entry."""
     return append(AppendEntries(term, 0, 0, 0, 0, ()), (), log, matched=0, origin=origin)
 
 
@@ -67,22 +67,22 @@ def countable(matches: Iterable[int], durable: int, majority: int) -> int:
     return max(durable, ascending[-majority]) if len(ascending) >= majority else durable
 
 
-def heard() -> Said:
+def heard() -> LibraryMessage:
     """Return the message that tells the library that a member answered."""
     return _answer(0, rewinds=False, succeeds=False)
 
 
-def counts(upto: int, *, origin: int) -> Said:
+def counts(upto: int, *, origin: int) -> LibraryMessage:
     """Return the message that tells the library up to where a member holds the log (G6)."""
     return _answer(upto + 1 - origin, rewinds=False, succeeds=True)
 
 
-def goes_on(next_index: int, *, origin: int) -> Said:
+def goes_on(next_index: int, *, origin: int) -> LibraryMessage:
     """Return the message that sets the library's next index, which each success moves (G5)."""
     return _answer(next_index - origin, rewinds=True, succeeds=False)
 
 
-def _answer(next_index: int, *, rewinds: bool, succeeds: bool) -> Said:
+def _answer(next_index: int, *, rewinds: bool, succeeds: bool) -> LibraryMessage:
     return {
         "type": "next_node_idx",
         "next_node_idx": next_index,
@@ -91,7 +91,7 @@ def _answer(next_index: int, *, rewinds: bool, succeeds: bool) -> Said:
     }
 
 
-def request_vote(message: RequestVote, *, origin: int) -> Said:
+def request_vote(message: RequestVote, *, origin: int) -> LibraryMessage:
     """Return the library's form of a RequestVote."""
     return {
         "type": "request_vote",
@@ -101,7 +101,7 @@ def request_vote(message: RequestVote, *, origin: int) -> Said:
     }
 
 
-def newer_term(term: int) -> Said:
+def newer_term(term: int) -> LibraryMessage:
     """Return a message that makes the library follow in a later term: a candidate without a log."""
     return {
         "type": "request_vote",
@@ -111,7 +111,7 @@ def newer_term(term: int) -> Said:
     }
 
 
-def vote(term: int) -> Said:
+def vote(term: int) -> LibraryMessage:
     """Return the library's form of a granted vote."""
     return {"type": "response_vote", "term": term}
 

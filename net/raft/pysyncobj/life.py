@@ -1,8 +1,7 @@
-"""One pysyncobj object with types: calls in, messages out, its state.
+"""A typed facade of one pysyncobj object: the calls to it, its messages and its state.
 
 Translates calls and decides nothing. Indexes are the library's own here
-(`net.raft.pysyncobj.library`);
-`net.raft.pysyncobj.wrapped` decides what the object is told.
+(`net.raft.pysyncobj.library`); `net.raft.pysyncobj.wrapped` decides what the object is told.
 """
 
 from collections.abc import Callable, Iterable

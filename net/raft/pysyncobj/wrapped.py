@@ -1,8 +1,8 @@
 """Raft decisions by pysyncobj: tells the library what the engine knows, and does what it decides.
 
-The library's state is valid for one call. A follower's object is replaced wherever log, base or
-voters changed; a leader's is told before each tick what changed since the last one: links, the
-followers' progress, and what to send next.
+A follower's library object is replaced whenever term, voters or the start of the log changed. A
+leader's is told before each tick what changed since the last one: links, the followers' progress,
+and what to send next. G1 to G13 are the guards in `net.raft.pysyncobj.guards`.
 """
 
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ entries at once when it becomes leader."""
 
 
 @define
-class _Page:
+class _LibraryProgress:
     """The library's progress record of another member."""
 
     counted: int = 0
@@ -44,15 +44,15 @@ class PysyncobjDecisions:
         self._replica = replica
         self._leader = leader
         self._ballots = guards.Ballots()
-        self._pages: dict[int, _Page] = {}
-        self._taught: set[int] = set()
+        self._records: dict[int, _LibraryProgress] = {}
+        self._learners: set[int] = set()
         """Members that it replicates to as learners."""
         self._limit = 0
         """Index up to which other voters may be counted."""
         self._library_ms = 0.0
         self._ticked_ms = 0
-        self._votes_for_it = False
-        self._life = self._begun()
+        self._has_granted_vote = False
+        self._life = self._new_life()
 
     @property
     def commit(self) -> int:
@@ -74,22 +74,22 @@ class PysyncobjDecisions:
 
     # The library's object.
 
-    def _begun(self) -> Life:
+    def _new_life(self) -> Life:
         replica = self._replica
-        self._keep_time()
+        self._set_clock()
         self._has_led = False
         self._voters, self._base_index = replica.membership.voters, replica.log.base_index
         origin = replica.applied - 1
-        view = LogView(replica.log, origin, replica.term, replica.vote, self._turns)
+        view = LogView(replica.log, origin, replica.term, replica.vote, self._on_term)
         timing = replica.config.timing
-        return Life(replica.me, self._voters, view, timing, self._sends, self._leads)
+        return Life(replica.me, self._voters, view, timing, self._on_message, self._on_elected)
 
     def resign(self) -> None:
-        """Become a follower in the same term, with a new object."""
+        """Become a follower in the engine's term, with a new object."""
         self._life.retire()
-        self._life = self._begun()
+        self._life = self._new_life()
 
-    def _ready(self) -> Life:
+    def _current_life(self) -> Life:
         """Return the object; a new one, if log, base or voters changed without its knowledge."""
         replica = self._replica
         if not self._life.is_leader and (
@@ -99,21 +99,21 @@ class PysyncobjDecisions:
             or replica.applied - self._life.origin > RENEW_ENTRIES
         ):
             self.resign()
-        self._keep_time()
+        self._set_clock()
         return self._life
 
-    def _keep_time(self) -> None:
+    def _set_clock(self) -> None:
         """Set the library's clock, which all members of a process share, to this member's time."""
         CLOCK.now_ms = max(float(self._replica.now_ms), self._library_ms)
 
-    def _turns(self, term: int, vote: int) -> None:
+    def _on_term(self, term: int, vote: int) -> None:
         self._replica.set_term_and_vote(term, vote=vote)
 
     # As a follower.
 
     def follow(self, peer: int, term: int) -> None:
         """Become a follower in `term`."""
-        life, replica = self._ready(), self._replica
+        life, replica = self._current_life(), self._replica
         if term > replica.term:
             life.deliver(peer, guards.newer_term(term))
         else:
@@ -123,16 +123,15 @@ class PysyncobjDecisions:
         self, peer: int, message: AppendEntries, fresh: Sequence[Entry], *, matched: int
     ) -> None:
         """Have the library append what the log lacks, and move the commit index."""
-        life, log = self._ready(), self._replica.log
-        said = guards.append(message, fresh, log, matched=matched, origin=life.origin)
-        life.deliver(peer, said)
+        life, log = self._current_life(), self._replica.log
+        life.deliver(peer, guards.append(message, fresh, log, matched=matched, origin=life.origin))
 
     def vote_requested(self, peer: int, message: RequestVote) -> bool:
         """Have the library answer a RequestVote; return whether it votes for the candidate."""
-        life = self._ready()
-        self._votes_for_it = False
+        life = self._current_life()
+        self._has_granted_vote = False
         life.deliver(peer, guards.request_vote(message, origin=life.origin))
-        return self._votes_for_it
+        return self._has_granted_vote
 
     # Elections.
 
@@ -143,7 +142,7 @@ class PysyncobjDecisions:
         """
         if not self._replica.membership.votes(self._replica.me):
             return
-        life = self._ready()
+        life = self._current_life()
         others = [each for each in self._replica.membership.voters if each != self._replica.me]
         for each in others:
             life.connect(each)
@@ -157,47 +156,49 @@ class PysyncobjDecisions:
         """Pass the first vote of a voter in this term on to the library."""
         replica = self._replica
         if self._ballots.admits(peer, replica.term, replica.membership.voters):
-            self._ready().deliver(peer, guards.vote(replica.term))
+            self._current_life().deliver(peer, guards.vote(replica.term))
 
-    def _leads(self) -> None:
+    def _on_elected(self) -> None:
         """Handle a won election: the library appends its no-op next, and sends it."""
         replica = self._replica
         self._has_led = True
         self._limit = replica.log.durable
-        self._taught.clear()
+        self._learners.clear()
         voters = replica.membership.voters
-        self._pages = {each: _Page(is_open=True) for each in voters if each != replica.me}
+        self._records = {
+            each: _LibraryProgress(is_open=True) for each in voters if each != replica.me
+        }
         self._leader.begin()
-        for each in self._pages:
+        for each in self._records:
             self._life.connect(each)
-        self._open_and_close()
+        self._update_connections()
 
     # As a leader.
 
     def propose(self, payload: bytes) -> None:
         """Append an entry."""
-        self._ready().propose(Command(payload))
+        self._current_life().propose(Command(payload))
 
     def change(self, payload: bytes, change: Change, *, counts: bool) -> None:
         """Append an entry that changes the members, and start or stop replicating to the member."""
-        life, member = self._ready(), change.member
-        if member in self._taught:
-            self._unteach(member)
+        life, member = self._current_life(), change.member
+        if member in self._learners:
+            self._drop_learner(member)
         elif change.kind in (ChangeKind.REMOVE, ChangeKind.DEMOTE, ChangeKind.REPLACE):
             life.disconnect(member)
-            self._pages.pop(member, None)
+            self._records.pop(member, None)
         if counts and member != self._replica.me:
             life.propose(ChangeCommand(payload, change))
         else:
             life.propose(Command(payload))
         if change.kind in (ChangeKind.ADD_VOTER, ChangeKind.PROMOTE):
-            self._pages[member] = _Page()
+            self._records[member] = _LibraryProgress()
 
     def advance(self) -> None:
         """Tell the library what changed, let it commit and send, and send heartbeats if due."""
-        life, replica = self._ready(), self._replica
-        self._teach()
-        self._open_and_close()
+        life, replica = self._current_life(), self._replica
+        self._update_learners()
+        self._update_connections()
         self._count(life)
         now_ms, heartbeat_ms = replica.now_ms, replica.config.timing.heartbeat_ms
         if now_ms - self._ticked_ms >= heartbeat_ms // 2 or self._has_work():
@@ -212,55 +213,55 @@ class PysyncobjDecisions:
             if now_ms - follower.sent_ms >= heartbeat_ms:
                 self._leader.beat(follower)
 
-    def _teach(self) -> None:
+    def _update_learners(self) -> None:
         """Have the library replicate to learners, and to removed members until they know of it."""
         membership = self._replica.membership
         targets = (each.number for each in self._leader.replication_targets())
         wanted = {each for each in targets if not membership.votes(each)}
-        for learner in sorted(self._taught - wanted):
-            self._unteach(learner)
-        for learner in sorted(wanted - self._taught):
-            self._taught.add(learner)
+        for learner in sorted(self._learners - wanted):
+            self._drop_learner(learner)
+        for learner in sorted(wanted - self._learners):
+            self._learners.add(learner)
             self._life.teach(learner)
-            self._pages[learner] = _Page(is_open=True)
+            self._records[learner] = _LibraryProgress(is_open=True)
 
-    def _unteach(self, learner: int) -> None:
-        self._taught.discard(learner)
-        self._pages.pop(learner, None)
+    def _drop_learner(self, learner: int) -> None:
+        self._learners.discard(learner)
+        self._records.pop(learner, None)
         self._life.unteach(learner)
 
-    def _open_and_close(self) -> None:
+    def _update_connections(self) -> None:
         """Let the library send to members with a link and a free window that need no snapshot."""
         targets = {each.number for each in self._leader.replication_targets()}
-        for number, page in self._pages.items():
+        for number, record in self._records.items():
             follower = self._leader.follower(number)
             opens = number in targets and follower.state is not SNAPSHOT and not follower.is_full
-            if opens and not page.is_open:
+            if opens and not record.is_open:
                 self._life.connect(number)
-            elif page.is_open and not opens:
+            elif record.is_open and not opens:
                 self._life.disconnect(number)
-            page.is_open = opens
+            record.is_open = opens
 
     def _count(self, life: Life) -> None:
         """Tell the library what each member holds, as far as it may count, and what comes next."""
-        replica, leading = self._replica, self._leader
+        replica, leader = self._replica, self._leader
         others = [each for each in replica.membership.voters if each != replica.me]
         limit = self._limit = guards.countable(
-            [leading.follower(each).match for each in others],
+            [leader.follower(each).match for each in others],
             replica.log.durable,
             replica.membership.majority,
         )
-        for number, page in self._pages.items():
-            follower = leading.follower(number)
-            if follower.heard_ms != page.heard_ms:
-                page.heard_ms = follower.heard_ms
+        for number, record in self._records.items():
+            follower = leader.follower(number)
+            if follower.heard_ms != record.heard_ms:
+                record.heard_ms = follower.heard_ms
                 life.deliver(number, guards.heard())
             upto = min(follower.match, limit)
-            if upto > page.counted:
-                page.counted, page.next = upto, upto + 1
+            if upto > record.counted:
+                record.counted, record.next = upto, upto + 1
                 life.deliver(number, guards.counts(upto, origin=life.origin))
-            if page.next != follower.next:
-                page.next = follower.next
+            if record.next != follower.next:
+                record.next = follower.next
                 life.deliver(number, guards.goes_on(follower.next, origin=life.origin))
 
     def _has_work(self) -> bool:
@@ -270,10 +271,10 @@ class PysyncobjDecisions:
         member's own write once the others are a majority. What this check misses waits for the
         next regular tick.
         """
-        replica, leading = self._replica, self._leader
+        replica, leader = self._replica, self._leader
         membership, last = replica.membership, replica.log.last_index
-        pages, me = self._pages, replica.me
-        counted = sorted(0 if each == me else pages[each].counted for each in membership.voters)
+        records, me = self._records, replica.me
+        counted = sorted(0 if each == me else records[each].counted for each in membership.voters)
         # The library counts this member, here with 0, as far as the log goes.
         others = membership.majority - 1
         reached = counted[-others] if others else last
@@ -281,9 +282,9 @@ class PysyncobjDecisions:
             reached > self._life.commit
             or membership.changed_at > replica.commit
             or any(
-                page.is_open and (self._must_send(each) or each.next <= last)
-                for number, page in pages.items()
-                for each in (leading.follower(number),)
+                record.is_open and (self._must_send(each) or each.next <= last)
+                for number, record in records.items()
+                for each in (leader.follower(number),)
             )
         )
 
@@ -297,26 +298,26 @@ class PysyncobjDecisions:
 
     # The library's messages.
 
-    def _sends(self, peer: int, said: Message) -> None:
-        match said["type"]:
+    def _on_message(self, peer: int, sent: Message) -> None:
+        match sent["type"]:
             case "append_entries":
-                self._sends_entries(peer, said)
+                self._on_entries(peer, sent)
             case "response_vote":
-                self._votes_for_it = True
+                self._has_granted_vote = True
             case "next_node_idx" | "request_vote":
                 pass  # What to acknowledge and which voters to ask is decided in `net.raft` (G4).
             case kind:
                 raise AssertionError(f"INV-LIBRARY-TAMED: it sends {kind}")
 
-    def _sends_entries(self, peer: int, said: Message) -> None:
+    def _on_entries(self, peer: int, sent: Message) -> None:
         """Send what the library would send, unless it is an unneeded heartbeat."""
-        assert "prevLogIdx" in said, "INV-LIBRARY-TAMED: it sends a snapshot"
-        follower, page = self._leader.follower(peer), self._pages[peer]
-        count = len(said["entries"])
+        assert "prevLogIdx" in sent, "INV-LIBRARY-TAMED: it sends a snapshot"
+        follower, record = self._leader.follower(peer), self._records[peer]
+        count = len(sent["entries"])
         if not count and not self._must_send(follower):
             return
-        self._leader.send(follower, said["prevLogIdx"] + self._life.origin, count)
-        page.next = follower.next
+        self._leader.send(follower, sent["prevLogIdx"] + self._life.origin, count)
+        record.next = follower.next
         if follower.is_full:
-            page.is_open = False
+            record.is_open = False
             self._life.disconnect(peer)
