@@ -1,9 +1,5 @@
 """The import hook that serves the old paths and names of `core.old_paths`."""
 
-import system; `core/__init__.py` calls `install`.
-"""
-
-import sys
 from collections.abc import Mapping, Sequence
 from functools import partial, wraps
 from importlib import import_module
@@ -12,7 +8,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec, spec_from_loader
 from operator import attrgetter
 from types import CodeType, ModuleType
-from typing import Any, Final, cast
+from typing import Any, cast
 
 
 class OldPaths(MetaPathFinder):

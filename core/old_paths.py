@@ -1,7 +1,10 @@
 """Where the modules of the first release are today, so that programs written for it keep working.
 
 `import core.patience` gives the module `core.requests.timeouts`: the same object, never a second
-copy. Trine itself imports by the new paths only. This is the one file of the core that touches the
+copy. Trine itself imports by the new paths only. Only this file and `core.old_imports` touch the
+import system; `core/__init__.py` calls `install`.
+"""
+
 import sys
 from collections.abc import Mapping
 from typing import Final
@@ -488,7 +491,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
                 "turn",
             )
         },
-    },  # fmt: skip
+    },
     "net.event_loop.driver_io": {"ASK": "LEADER_REQUEST", "TELL": "LEADER_ANSWER"},
     "net.event_loop.leader_request_codec": {
         "Remote": "ForwardedBy",
