@@ -11,10 +11,10 @@ from attrs import field, frozen
 from net.native.twins import chosen, is_native
 from sim.audit.raised import Place, places_of, raised_by, words_of
 from sim.fuzzers.fuzzer import LAST, Fuzzer, Setting, Step
-from sim.fuzzers.swarm import Swarm
 from sim.fuzzers.wording import shown, without_addresses
 from sim.runs.slices import sliced
 from sim.runs.small_limits import as_long_packs, lowered_limits, small_limits
+from sim.workloads.swarm import Swarm
 
 _LINE_MAX: Final = 400
 _FRAMEWORK: Final = ("sim.audit.raised", "sim.fuzzers.catalogue", "sim.fuzzers.fuzzer")

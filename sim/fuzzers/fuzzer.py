@@ -11,8 +11,8 @@ from contextlib import ExitStack
 from random import Random
 from typing import ClassVar, Final, NamedTuple, NoReturn, TypeVar
 
-from sim.fuzzers.swarm import Swarm
 from sim.fuzzers.wording import difference
+from sim.workloads.swarm import Swarm
 
 T = TypeVar("T")
 Action = Callable[[], object]

@@ -34,7 +34,7 @@ from sim.fuzzers.core_fuzzer import CoreFuzzer, answers_in, only
 from sim.fuzzers.fuzzer import Action, Actions, Setting, same
 from sim.fuzzers.kv_requests import KvRequests
 
-_TRINE: Final = Release(keys_only_shows_lease=True, txn_checks_lease_before_key=True)
+TRINE: Final = Release(keys_only_shows_lease=True, txn_checks_lease_before_key=True)
 
 
 @define(eq=False)
@@ -55,7 +55,7 @@ class KeysFuzzer(CoreFuzzer):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self._oracle = Oracle(_TRINE)
+        self._oracle = Oracle(TRINE)
         self._history = self._oracle.history
         self._draw = KvRequests(self, self._history)
         self._encoder = Encoder(cluster_id=0, member_id=0)
@@ -122,7 +122,7 @@ class KeysFuzzer(CoreFuzzer):
         if self.odds(0.3):
             self._write(pb.LeaseRevokeRequest(ID=lease), ops.LeaseRevoke(lease))
         else:
-            ttl_s = self.pick(-1, 1, 60, longest_s, longest_s + 1)
+            ttl_s = self.pick(-1, 1, 60, 2**32 + 60, longest_s, longest_s + 1, 2**63 - 1, -(2**63))
             self._write(pb.LeaseGrantRequest(ID=lease, TTL=ttl_s), ops.LeaseGrant(lease, ttl_s))
 
     def _compact(self) -> None:

@@ -9,7 +9,10 @@ from sim.fuzzers.fuzzer import Fuzzer
 LEASES: Final = (1, 300, -5, 2**63 - 1, -(2**63))
 _EDGES: Final = (b"\0", b"/r/a/0\0", b"a", b"\xff", b"\xff\xff")
 _PREFIXES: Final = ((b"/r/a/", b"/r/a0"), (b"/r/", b"/r0"), (b"\xff", b"\0"), (b"a", b"b"))
-_TEXT: Final = bytes(range(256)) * 65
+_TEXT: Final = (bytes(range(97, 256)) + bytes(range(97))) * 65
+"""All bytes, but short values are letters."""
+_BEYOND: Final = (1 << 8, 1 << 16, -(1 << 8), 1 << 32, -(1 << 32), 1 << 62, -(1 << 62))
+"""Added to a valid number, these give one that a narrower field would make valid again."""
 
 
 class Keys:
@@ -27,7 +30,9 @@ class Keys:
 
     def key(self) -> bytes:
         """Return a key. In some runs many requests meet at three keys."""
-        return self.pick(*(self._hot if self.flag("hot keys", 0) else self.all))
+        if self.flag("hot keys", 0):
+            return self.pick(*self._hot)
+        return self.pick(*self.all)
 
     def span(self) -> tuple[bytes, bytes]:
         """Return a key and the end of a range, in any of etcd's forms."""
@@ -61,21 +66,22 @@ class KvRequests(Keys):
         low, head = max(1, self._history.compacted), self._history.revision
         if self.flag("revision at an edge", 0.3):
             return self.pick(low, head) + self.pick(-1, 0, 1)
-        return self.between(low, head)
+        return self._seldom_beyond(self.between(low, head))
 
     def range(self, *, whole: bool = False) -> pb.RangeRequest:
         """Return a read; with `whole`, of all keys."""
         key, end = (b"\0", b"\0") if whole else self._span()
+        limit = self.vary("limit", -1, 1, 2, 3, 9, 20, 2**32 + 1, 2**63 - 1)
         request = pb.RangeRequest(
             key=key, range_end=end,
-            limit=self.vary("limit", -1, 1, 2, 3, 9, 20, 2**63 - 1) * self.flag("limit", 0.6),
+            limit=limit * self.flag("limit", 0.6),
             revision=self.revision() * self.flag("revision", 0.5),
             serializable=self.flag("serializable", 0.5), keys_only=self.flag("keys_only", 0.15),
             count_only=self.flag("count_only", 0.1),
         )  # fmt: skip
         if self.flag("sort", 0.3):
-            request.sort_order = cast("pb.RangeRequest.SortOrder", self._enum("order", 3))
-            target = self.pick(0, self._enum("sort target", 5))
+            request.sort_order = cast("pb.RangeRequest.SortOrder", self.enum("order", 3))
+            target = self.pick(0, self.enum("sort target", 5))
             request.sort_target = cast("pb.RangeRequest.SortTarget", target)
         while self.flag("revision filter", 0.12):
             name = f"{self.pick('min', 'max')}_{self.pick('mod', 'create')}_revision"
@@ -129,16 +135,25 @@ class KvRequests(Keys):
     def _compare(self) -> pb.Compare:
         key, end = self._span() if self.flag("range compare", 0.4) else (self.key(), b"")
         compare = pb.Compare(key=key, range_end=end)
-        compare.result = cast("pb.Compare.CompareResult", self._enum("result", 4, 4))
-        compare.target = cast("pb.Compare.CompareTarget", self._enum("target", 5, 5))
+        compare.result = cast("pb.Compare.CompareResult", self.enum("result", 4))
+        compare.target = cast("pb.Compare.CompareTarget", self.enum("target", 5))
         name = ("version", "create_revision", "mod_revision", "value", "lease")[compare.target % 5]
         row = self._history.newest(self.pick(key, self.key()), self._history.revision)
         if row is not None:
-            setattr(compare, name, getattr(row.message(), name))
+            operand = getattr(row.message(), name)
+            is_exact = name in ("value", "lease")
+            setattr(compare, name, operand if is_exact else self._seldom_beyond(operand))
         return compare
 
     def _span(self) -> tuple[bytes, bytes]:
         return (b"", b"") if self.odds(0.01) else self.span()
 
-    def _enum(self, name: str, count: int, unknown: int = -1) -> int:
-        return self.pick(unknown, count, 256) if self.odds(0.03) else self.vary(name, *range(count))
+    def enum(self, name: str, count: int) -> int:
+        """Return a value of an enum with `count` values; seldom one that it does not have."""
+        known = self.vary(name, *range(count))
+        if self.odds(0.95):
+            return known
+        return self.pick(-1, count, 255, 2**31 - 1, *(known + each for each in _BEYOND[:3]))
+
+    def _seldom_beyond(self, number: int) -> int:
+        return number + self.pick(*_BEYOND) if self.odds(0.03) else number

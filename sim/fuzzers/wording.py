@@ -6,7 +6,6 @@ from enum import Enum
 from functools import partial
 from typing import Final, cast
 
-import attrs
 from google.protobuf.message import Message
 
 from core.model.records import Version
@@ -81,8 +80,8 @@ def _given_fields(value: object) -> list[tuple[str, object]] | None:
 def _field_names(value: object) -> Sequence[str]:
     if isinstance(value, Message):
         return [field.name for field in value.DESCRIPTOR.fields]
-    if attrs.has(type(value)):
-        return [each.name for each in attrs.fields(type(value)) if each.eq]
+    if declared := getattr(value, "__attrs_attrs__", None):
+        return [each.name for each in declared if each.eq]
     return getattr(value, "_fields", ())
 
 

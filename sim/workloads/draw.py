@@ -14,6 +14,7 @@ from sim.histories.ops import Json
 from sim.plans.plan import Item, Options
 from sim.workloads.clients import Memory, Performance
 from sim.workloads.pace import Pace
+from sim.workloads.swarm import Swarm
 
 
 class Draw:
@@ -30,6 +31,7 @@ class Draw:
             for _ in range(max(1, options.clients, options.watchers))
         ]
         self._n = 0
+        self._swarm = Swarm(str(self._pairs))  # They differ between plans, as a seed does.
 
     def n(self) -> int:
         """Return the next unique number. Values, elements and lease ids are made from it."""
@@ -52,6 +54,10 @@ class Draw:
     def flag(self) -> bool:
         """Return True or False with equal probability."""
         return self.random() < 0.5
+
+    def sets(self, field: str, usual: float) -> bool:
+        """Return True with the odds that this plan has for a field: `usual`, 0, 5 or 50 %."""
+        return self.random() < self._swarm.odds(field, usual)
 
     def word(self, words: Sequence[str]) -> str:
         """Return one of the words."""

@@ -84,34 +84,33 @@ def _span(draw: Draw) -> Args:
 
 
 def _range(draw: Draw) -> Json:
-    random, args = draw.random, _span(draw)
-    if random() < 0.3:
+    args = _span(draw)
+    if draw.sets("revision", 0.3):
         args["back"] = draw.near(40)
-    if random() < 0.5:
+    if draw.sets("limit", 0.5):
         args["limit"] = 1 + draw.near(5)
-    if random() < 0.5:
+    if draw.sets("sort", 0.5):
         args["sort_order"] = draw.word(("none", "ascend", "descend"))
         args["sort_target"] = draw.word(("key", "version", "create", "mod", "value"))
     for name, share in (("serializable", 0.3), ("keys_only", 0.2), ("count_only", 0.2)):
-        if random() < share:
+        if draw.sets(name, share):
             args[name] = True
-    if random() < 0.4:
+    if draw.sets("bounds", 0.4):
         args["like"] = _key(draw) if args["key"] in (_ALL, PREFIX) else args["key"]
         for name in _BOUNDS:
-            if random() < 0.4:
+            if draw.random() < 0.4:
                 args[name] = _SLIPS[draw.below(len(_SLIPS))]
     return args
 
 
 def _put(draw: Draw) -> Json:
-    random = draw.random
     args: Args = {"key": _key(draw)}
-    if random() < 0.25:
+    if draw.sets("lease", 0.25):
         args["lease"] = draw.near(8)
     for name, share in (("prev_kv", 0.4), ("ignore_value", 0.15), ("ignore_lease", 0.2)):
-        if random() < share:
+        if draw.sets(name, share):
             args[name] = True
-    if random() < 0.1:
+    if draw.random() < 0.1:
         args["both"] = True
     return args
 

@@ -18,7 +18,7 @@ _WEIGHTS: Final = (0, 0, 1, 1, 6)
 class Swarm:
     """Draws the odds of each name at its first use."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int | str) -> None:
         self._seed = seed
         self._odds: dict[str, float] = {}
         self._weights: dict[tuple[str, int], list[int]] = {}

@@ -1,6 +1,6 @@
 """Runs differ in their odds, and a name's odds do not depend on what was drawn before."""
 
-from sim.fuzzers.swarm import Swarm
+from sim.workloads.swarm import Swarm
 
 
 def test_a_flag_is_absent_rare_usual_or_frequent():
