@@ -31,6 +31,8 @@ class Part(NamedTuple):
 
 
 _NODE: Final = ("core/node", "core/model/", "core/events/", "core/apply/machine")
+_STORED: Final = ("core/mvcc/", "net/event_loop/store_buffer", "net/event_loop/rows")
+_JOBS: Final = ("net/etcd/maintenance", "net/backup/saving", "net/integrity/", "server/encryption/")
 
 PARTS: Final[Mapping[str, Part]] = {
     "raft": Part(8, 180, ("net/raft/",)),
@@ -46,7 +48,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "hashes": Part(0.4, 25, ("core/apply/agreement", "core/mvcc/hashing")),
     "compactor": Part(0.1, 5, ("core/mvcc/autocompaction",)),
     "journal": Part(5, 220, ("net/journal/", "net/encryption/")),
-    "store": Part(4, 165, ("net/store/", "net/encryption/", "net/event_loop/store_buffer")),
+    "store": Part(6, 220, (*_STORED, "net/store/", "net/encryption/")),
+    "maintenance": Part(9, 600, (*_JOBS, "net/event_loop/", "net/store/", "net/peers/s")),
     "peers": Part(1, 20, ("net/peers/",)),
 }
 

@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+from core.management.tables import Setting
 from core.mvcc.state import State
 from net.backup.snapshot import restore
 from net.event_loop.founding import to_pack
@@ -46,6 +47,9 @@ def start_restored(fuzzer: Fuzzer, disk: SimDisk, where: Directory, due: State) 
             raise AssertionError(f"a restored member does not start: {error}") from error
         state = opened.driver.node.state
         same("restored", (state.revision, _keys(state)), (due.revision, _keys(due)))
+        same("restored users and roles", state.auth, due.auth)
+        same("restored leases", _leases(state), _leases(due))
+        same("restored settings", state.management.rows(Setting), due.management.rows(Setting))
         same("members", sorted(state.members), ids)
         opened.close()
         same("open files", list(disk.open_files.values()), [])
@@ -59,6 +63,10 @@ def start_restored(fuzzer: Fuzzer, disk: SimDisk, where: Directory, due: State) 
         start()
         raise AssertionError("INV-LOG-COVERS-STATE: it starts without its journal")
     same("open files", list(disk.open_files.values()), [])
+
+
+def _leases(state: State) -> dict[int, tuple[int, set[bytes]]]:
+    return {at: (lease.ttl_s, set(lease.keys)) for at, lease in state.leases.items()}
 
 
 def _keys(state: State) -> list[bytes]:

@@ -1,28 +1,29 @@
 """The store: real SQLite, plain or encrypted, holds the state of one index after any fault.
 
-That index is at least the last one that was reported as durable. Defragmented copies and backups
-are whole and durable when they are reported. `trine check` finds no fault in any of them, and
-damage is refused. At the end a member starts from a restored backup.
+That index is at least the last one that was reported as durable. A start loads every table and
+every old version as `sim.fuzzers.store_model` has it, and then replays the rest of the log.
+Defragmented copies and backups are whole and durable when they are reported. `trine check` finds no
+fault in any of them, and damage is refused. At the end a member starts from a restored backup.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from hashlib import sha256
 from itertools import count
-from typing import Final
+from typing import Final, get_args
 
 import apsw
 
 from core.apply.machine import Applied
-from core.auth.commands import RoleAdd, RoleDelete
+from core.auth.commands import AuthChange
 from core.events.effects import Erase
 from core.events.inputs import Committed
-from core.model import operations as ops
+from core.model import codec, operations as ops
 from core.model.codec import ProposalId, Proposed
 from core.model.incremental import IncrementalJob
-from core.mvcc.state import State
 from core.node import Node
 from net.event_loop.store_buffer import Pace, StoreBuffer
+from net.pb import rpc_pb2 as pb
 from net.store import pages, seal
 from net.store.batch import Identity
 from net.store.connection import PAGE_SIZE
@@ -33,14 +34,19 @@ from server.process.recover import Directory, load_received, state_faults
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.swapping import swapped
 from sim.environment.vfs import SimVfs, deterministic_sqlite
+from sim.fuzzers.commands import Commands, Drawn, cleared
 from sim.fuzzers.core_fuzzer import CONFIG, only
 from sim.fuzzers.disk_fuzzer import DiskFuzzer
-from sim.fuzzers.fuzzer import Actions, Setting, same
-from sim.fuzzers.kv_requests import Keys
+from sim.fuzzers.fuzzer import Action, Actions, Setting, same
 from sim.fuzzers.restored import start_restored
+from sim.fuzzers.store_model import LogModel
 
 _DATA: Final = "/member"
 _BACKUP: Final = "/member/backup"
+_OF_CLIENTS: Final = (
+    ops.Put, ops.DeleteRange, ops.Txn, ops.Compact, ops.LeaseGrant, ops.LeaseRevoke,
+    *get_args(AuthChange),
+)  # fmt: skip
 _LOSSES: Final = (
     "DELETE FROM change WHERE number = (SELECT max(number) FROM change)",
     "DELETE FROM change WHERE number = (SELECT max(number) - 1 FROM change)",
@@ -50,19 +56,19 @@ _LOSSES: Final = (
 
 
 class StoreFuzzer(DiskFuzzer):
-    """A store beside the states that its core had."""
+    """A store beside the model of its log."""
 
-    STEPS = 80
+    STEPS = 70
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         deterministic_sqlite(self.chance)
         self.cleanup.enter_context(swapped(seal, "READ_SIZE", self.pick(2, 128) * PAGE_SIZE))
         self._keyring = self.keyring_of(self.new_key()) if self.odds(0.4) else None
-        self._keys, self._names = Keys(self), count()
+        self._model, self._names = LogModel(), count()
+        self._draw = Commands(self, self._model.history)
         self._foreign = set(apsw.connections())
         self._generation, self._durable = 1, 0
-        self._states = {0: _summary(State())}
         self._node: Node
         self._buffer: StoreBuffer
         self.disk.make_directory(_DATA)
@@ -70,11 +76,15 @@ class StoreFuzzer(DiskFuzzer):
         self._store = Store.create(where.disk, _DATA, identity=Identity(1, 1), vfs=where.vfs)
         self.crash()
 
+    def opening(self) -> Sequence[Action]:
+        return *[self._write] * 4, self._change_users, self._manage, self._flush
+
     def actions(self) -> Actions:
         return {
-            self._apply: 30, self._flush: 10, self._flush_some: 10, self._checkpoint: 6,
-            self.plan_fault: 4, self.crash: 1, self.fill_disk: 3, self._defragment: 2,
-            self._back_up: 1,
+            self._write: 24, self._compact: 5, self._change_users: 5, self._change_members: 4,
+            self._manage: 4, self._alarm: 1, self._work: 10, self._flush: 10, self._flush_some: 10,
+            self._checkpoint: 5, self.plan_fault: 4, self.crash: 1, self._restart: 3,
+            self.fill_disk: 2, self._defragment: 1.5, self._back_up: 0.7,
         }  # fmt: skip
 
     def perform(self, action: Callable[[], object]) -> None:
@@ -89,8 +99,10 @@ class StoreFuzzer(DiskFuzzer):
     def finish(self) -> None:
         try:
             self.heal()
-            self._apply(ops.Put(b"last"))
-            self._apply(ops.Put(b"last"))
+            for alarm in sorted(self._node.state.alarms):
+                self._append(cleared(*alarm))
+            self._append(*[Drawn(ops.Put(b"last"), pb.PutRequest(key=b"last"))] * 2)
+            self._model.compare(self._node.state)
             self._flush()
             self._check()
             self._back_up()
@@ -127,28 +139,82 @@ class StoreFuzzer(DiskFuzzer):
         state, dead = IncrementalJob(load_received(self._store)).whole()
         index = state.applied_index
         assert index >= self._durable, f"it is at index {index}, and {self._durable} was durable"
-        same(f"INV-SAME-TABLES: index {index}", _summary(state), self._states[index])
+        self.note("-> it loads index", index, "and deletes the rows", dead)
+        self._model.compare(state)
+        self._model.compare_rows(index, (row for rows in self._store.rows() for row in rows), dead)
         self._node = Node(state, CONFIG)
-        self._buffer = StoreBuffer(state, Pace(flush_rows=self.pick(2, 256), erase_rows=4))
+        self._buffer = StoreBuffer(
+            state, Pace(flush_rows=self.pick(2, 256), erase_rows=self.pick(1, 4))
+        )
         if dead:
             self._buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=0)
         same("names that a start leaves unsynced", self.disk.volatile_names(), [])
+        for pack in self._model.packs_after(index):
+            self._apply(pack)
+        self._model.compare_tables(state)
 
-    def _apply(self, command: ops.Command | None = None) -> None:
-        keys, node, state = self._keys, self._node, self._node.state
-        puts = tuple(ops.Put(key, keys.value()) for key in self.chance.sample(keys.all, 4))
-        commands: tuple[ops.Command, ...] = (
-            *puts, ops.Txn((), puts, ()), ops.DeleteRange(*keys.span()), ops.LeaseGrant(1, 5),
-            ops.Put(keys.key(), bytes(9_000), 1), ops.Compact(state.revision - self.pick(0, 3)),
-            ops.LeaseRevoke(1), RoleAdd("r") if self.odds(0.5) else RoleDelete("r"),
-        )  # fmt: skip
-        pack = [Proposed(ProposalId(9, 1), command or self.pick(*commands))]
-        for applied in only(Applied, node.step(Committed(state.applied_index + 1, 1, pack))):
+    # The log.
+
+    def _write(self) -> None:
+        for alarm in sorted(self._node.state.alarms):
+            if self.odds(0.8):
+                self._append(cleared(*alarm))
+        for _ in range(self.pick(1, 2, 5)):
+            self._append(*(each for _ in range(self.pick(1, 1, 4)) for each in self._draw.write()))
+
+    def _compact(self) -> None:
+        self._append(self._draw.compaction())
+
+    def _change_users(self) -> None:
+        for drawn in self._draw.users():
+            self._append(drawn)
+
+    def _change_members(self) -> None:
+        self._append(self._draw.members(self._node.state))
+
+    def _manage(self) -> None:
+        self._append(self._draw.management(self._node.state))
+
+    def _alarm(self) -> None:
+        self._append(self._draw.alarm())
+
+    def _append(self, *drawn: Drawn) -> None:
+        state = self._node.state
+        commands = [
+            ops.AuthenticatedCommand("root", state.auth.revision, command)
+            if state.auth.enabled and isinstance(command, _OF_CLIENTS)
+            else command
+            for command, _ in drawn
+        ]
+        self.note(f"index {state.applied_index + 1}:", *commands)
+        payloads = [codec.encode(ProposalId(9, 1), each) for each in commands]
+        pack = codec.decode_pack(codec.encode_pack(payloads))
+        same("INV-CODEC-EXACT", [each.command for each in pack], commands)
+        self._apply(pack)
+        self._model.append(drawn, pack, state)
+        if self.flag("prompt background work", 0.7):
+            self._work()
+
+    def _apply(self, pack: Sequence[Proposed]) -> None:
+        index = self._node.state.applied_index + 1
+        for applied in only(Applied, self._node.step(Committed(index, 1 + index // 16, pack))):
             if applied.changes or applied.facts:
                 self._buffer.add(applied, 0)
-        for numbers, scrubbed, done in only(Erase, node.work()):
+
+    def _work(self) -> None:
+        """Free a slice of a compaction, or turn old versions into deltas."""
+        for numbers, scrubbed, done in only(Erase, self._node.work()):
+            self.note("-> rows to delete:", numbers)
             self._buffer.erase(numbers, scrubbed=scrubbed, done=done, now_ms=0)
-        self._states[state.applied_index] = _summary(state)
+
+    # The store.
+
+    def _restart(self) -> None:
+        """Start from the newest index: a replay would hide what the last batch lacks."""
+        self._model.compare(self._node.state)
+        self._flush()
+        self._durable = max(self._durable, self._store.durable_applied())
+        self.crash()
 
     def _flush(self) -> None:
         before, store = self._store.applied[0], self._store
@@ -230,10 +296,6 @@ class StoreFuzzer(DiskFuzzer):
         self.disk.flip_bit(path, self.chance.randrange(512, self.disk.size_bytes(path)), 0)
         with suppress(StoreError):
             self.start()
-
-
-def _summary(state: State) -> tuple[int, int, int]:
-    return state.state_hash(), state.resident_bytes, state.change_count
 
 
 def _silent(_check: str, _done: int, _total: int) -> None:

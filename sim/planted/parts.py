@@ -3,19 +3,24 @@
 # Planted bugs use internals of the product.
 # pyright: reportPrivateUsage=false
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 
 from core.apply import management
 from core.apply.agreement import Agreement
 from core.auth.tokens import Tokens
 from core.cluster.peer_status import PeerStatus
 from core.events import inputs
+from core.model.incremental import Steps
+from core.model.records import Version
+from core.mvcc import loading
 from core.mvcc.autocompaction import KeepNewest, KeepPeriod
+from core.mvcc.index import KeyIndex
 from core.node import Node
 from core.requests.leader_requests import ForwardedRequests
 from core.requests.long_reads import LongReads
 from core.watch.hub import WatchHub
-from net.journal import recovery
+from net.etcd.maintenance import Maintenance, _Sending
+from net.journal import Journal, recovery
 from net.peers.connection import PeerConnection
 from net.peers.mesh import Mesh
 from net.raft.local import LocalEngine
@@ -173,6 +178,61 @@ def starts_trust_the_page_cache() -> Generator[None]:
 def names_of_copies_are_not_synced() -> Generator[None]:
     """A backup or defragmented store is reported before its name is durable."""
     with swapped(files, "sync_parent", _nothing):
+        yield
+
+
+@_found_by("store")
+def starts_forget_deleted_keys() -> Generator[None]:
+    """After a start, a list at an old revision lacks the keys that were deleted since."""
+    scan_at, fill = KeyIndex.scan_at, KeyIndex.fill
+    loaded: dict[int, list[bytes]] = {}
+
+    def noting(
+        index: KeyIndex,
+        live: dict[bytes, Version],
+        history: dict[bytes, list[Version]],
+        keys: list[bytes],
+        dead: list[bytes],
+    ) -> None:
+        fill(index, live, history, keys, dead)
+        loaded[id(index)] = dead
+
+    def forgetful(index: KeyIndex, key: bytes, end: bytes | None, at: int) -> Iterator[Version]:
+        gone = loaded.get(id(index), ())
+        return (each for each in scan_at(index, key, end, at) if each.key not in gone)
+
+    with swapped(KeyIndex, "fill", noting), swapped(KeyIndex, "scan_at", forgetful):
+        yield
+
+
+@_found_by("store")
+def starts_leave_compacted_rows() -> Generator[None]:
+    """A start does not delete the rows that an interrupted compaction has left."""
+    finish = loading._Loader.finish
+
+    def sparing(loader: loading._Loader, *, sorts_at_once: bool) -> Steps[None]:
+        yield from finish(loader, sorts_at_once=sorts_at_once)
+        loader.dead.clear()
+
+    with swapped(loading._Loader, "finish", sparing):
+        yield
+
+
+@_found_by("maintenance")
+def sent_backups_stay_on_disk() -> Generator[None]:
+    """The file of a snapshot for a client is closed, but never deleted."""
+
+    def closing(_maintenance: Maintenance, sending: _Sending) -> None:
+        sending.file.close()
+
+    with swapped(Maintenance, "_discard", closing):
+        yield
+
+
+@_found_by("maintenance", seed=4, budget=6)
+def rotations_skip_the_journal() -> Generator[None]:
+    """A key rotation leaves the journal's segments under the old key."""
+    with swapped(Journal, "rotate", _nothing):
         yield
 
 

@@ -1,7 +1,8 @@
 """The encryption keys of a simulated cluster: an operator adds a new first key at intervals.
 
-All members read the same keys and none is removed, so a directory that is put back or exchanged can
-be opened. Members that started before there were keys encrypt their directories at the next start.
+All members read the same keys and a plan removes none, so a directory that is put back or exchanged
+can be opened. Members that started before there were keys encrypt their directories at the next
+start.
 """
 
 from hashlib import sha256
@@ -22,6 +23,8 @@ class SimKeys:
 
     rotation_ms: int = 0
     from_ms: int = 0
+    kept_from_ms: int = 0
+    """The operator has removed the keys that were replaced before this time."""
 
     def keyring(self, world: World, name: str) -> Keyring | None:
         """Return the keys of a process that starts now; `name` names its random numbers."""
@@ -30,7 +33,8 @@ class SimKeys:
 
         def read() -> list[Key]:
             newest = world.now_us // 1000 // self.rotation_ms
-            return [Key(sha256(b"%d" % number).digest()) for number in range(newest, -1, -1)]
+            numbers = range(newest, self.kept_from_ms // self.rotation_ms - 1, -1)
+            return [Key(sha256(b"%d" % number).digest()) for number in numbers]
 
         return Keyring(read, world.chance(f"keys/{name}").randbytes)
 
