@@ -6,7 +6,9 @@ event in the step that applies it, and a stalled stream gets none.
 
 from collections import deque
 from collections.abc import Sequence
-from typing import NamedTuple
+from itertools import count
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 from attrs import define, field
 
@@ -16,18 +18,22 @@ from core.events.effects import Effect, Notify
 from core.events.watch_types import WatchCreate, WatchStream
 from core.model.operations import Command, Compact, DeleteRange, Put, Txn
 from core.model.records import Version
-from net.pb import rpc_pb2 as pb
+from net.pb import kv_pb2, rpc_pb2 as pb
 from sim.etcd_oracle.history import is_in
 from sim.fuzzers.core_fuzzer import CONFIG, CoreFuzzer, only
 from sim.fuzzers.fuzzer import Actions, Setting, same
 from sim.fuzzers.kv_requests import Keys
+
+_fields = attrgetter("key", "mod_revision", "create_revision", "version", "value")
+_NO_KEY: Final = kv_pb2.KeyValue()
 
 
 class _Event(NamedTuple):
     key: bytes
     mod: int
     is_delete: bool
-    previous_mod: int
+    kv: tuple[object, ...]
+    previous: tuple[object, ...]
 
 
 @define
@@ -44,7 +50,7 @@ class _Watch:
         want = self.want
         is_filtered = want.no_delete if event.is_delete else want.no_put
         is_due = event.mod >= self.next and not is_filtered and not self.is_compacted
-        if is_due and is_in(event.key, want.key, want.range_end):
+        if is_due and is_in(event.key, want.key or b"\0", want.range_end):
             self.owed.append(event)
 
 
@@ -54,6 +60,11 @@ class _Stream(WatchStream):
         self.watches: dict[int, _Watch] = {}
         self.due_ms = due_ms
         self.is_stalled = False
+        self._ids = count()
+
+    def free_id(self) -> int:
+        """Return the id that etcd gives the next watch whose client chooses none."""
+        return next(each for each in self._ids if each not in self.watches)
 
     def __repr__(self) -> str:
         return f"stream {self.token}"
@@ -67,7 +78,7 @@ class WatchesFuzzer(CoreFuzzer):
         self._keys = Keys(self)
         self._events: list[_Event] = []
         self._longest = 0
-        self._live: dict[bytes, int] = {}
+        self._live: dict[bytes, tuple[object, ...]] = {}
         self._streams: list[_Stream] = []
         for _ in range(3):
             self._open()
@@ -101,7 +112,8 @@ class WatchesFuzzer(CoreFuzzer):
     def _create(self) -> None:
         stream, head, flag = self.pick(*self._streams), self.state.revision, self.flag
         key, end = self._keys.span()
-        start = self.pick(head, self.state.compact_revision) + self.pick(-1, 0, 1, 2)
+        key = b"" if key == b"\0" and self.odds(0.5) else key  # etcd takes both for the first key.
+        start = self.pick(head, self.state.compact_revision) + self.pick(-3, -1, 0, 1, 2, 4)
         want = WatchCreate(
             key, end, start * flag("start_revision", 0.5), flag("progress_notify", 0.5),
             flag("no_put", 0.2), flag("no_delete", 0.2), flag("prev_kv", 0.5),
@@ -113,8 +125,7 @@ class WatchesFuzzer(CoreFuzzer):
             same("answer to an invalid watch", type(told), messages.NotCreated)
             return
         assert isinstance(told, messages.Created), "a valid watch is refused"
-        assert told.watch_id not in stream.watches, "an id that is in use"
-        same("answer", told, (head, want.watch_id or told.watch_id))
+        same("answer", told, (head, want.watch_id or stream.free_id()))
         first = want.start_revision or head + 1
         watch = stream.watches[told.watch_id] = _Watch(want, first, first <= head)
         for event in self._events:
@@ -158,13 +169,15 @@ class WatchesFuzzer(CoreFuzzer):
 
     def _catch_up(self) -> None:
         self.settle()
-        count = 0
+        active = 0
         for stream in self._streams:
             for watch in stream.watches.values():
-                count += not watch.is_compacted
+                active += not watch.is_compacted
                 if not stream.is_stalled and not watch.is_compacted:
                     self._require_synced(watch)
-        same("number of watchers", self.node.hub.watcher_count, count)
+        same(
+            "watches that are neither cancelled nor compacted", self.node.hub.watcher_count, active
+        )
 
     def _require_synced(self, watch: _Watch) -> None:
         assert not watch.owed, f"INV-WATCH-RELIABLE: {watch.want} lacks {watch.owed[0]}"
@@ -217,9 +230,11 @@ class WatchesFuzzer(CoreFuzzer):
                         assert self._is_current(watch), "progress before the start revision"
 
     def _changed(self, change: Version) -> None:
-        event = _Event(change.key, change.mod, not change.version, self._live.pop(change.key, 0))
+        kv = change.key, change.mod, change.create, change.version, change.value
+        previous = self._live.pop(change.key, _fields(_NO_KEY))
+        event = _Event(change.key, change.mod, not change.version, kv, previous)
         if change.version:
-            self._live[change.key] = change.mod
+            self._live[change.key] = kv
         self._events.append(event)
         self._longest = max(self._longest, change.value_size)
         for stream in self._streams:
@@ -233,8 +248,9 @@ class WatchesFuzzer(CoreFuzzer):
         for event in events:
             due = watch.owed.popleft()
             has_previous = watch.want.prev_kv and due.mod > self.state.compact_revision
-            found = event.kv.key, event.kv.mod_revision, event.type, event.prev_kv.mod_revision
-            same("event", found, (*due[:3], due.previous_mod * has_previous))
+            same("event", (_fields(event.kv), event.type), (due.kv, due.is_delete))
+            previous = due.previous if has_previous else _fields(_NO_KEY)
+            same("previous version of an event", _fields(event.prev_kv), previous)
             watch.next, watch.is_quiet = due.mod + 1, False
         if watch.want.fragment and len(events) > 1:
             assert len(message.events) < CONFIG.fragment_bytes, "a fragment is too long"
