@@ -3,12 +3,13 @@
 docs/INVARIANTS.md describes each with its reason and where it is asserted. Cost O(state).
 """
 
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 
 from core.auth.users import from_rows, row_hash, rows
 from core.management.database import all_stored
 from core.model.limits import LEASE_COST_BYTES
 from core.model.members import configuration, member_hash, removed_hash
+from core.model.records import Version
 from core.mvcc.state import HASH_MASK, State, key_bytes, lease_hash, version_bytes
 
 
@@ -24,54 +25,59 @@ def check(state: State) -> None:
 
 
 def _check_revisions(state: State) -> None:
-    assert state.changes.last == state.revision, "INV-REV-DENSE"
-    assert state.compact_revision <= state.revision, "INV-REV-DENSE"
-    assert state.logged_count == state.change_count, "INV-REV-DENSE"
+    head, last = state.revision, state.changes.last
+    assert last == head, f"INV-REV-DENSE: the change log ends at {last}, the state at {head}"
+    assert state.compact_revision <= head, f"INV-REV-DENSE: compacted beyond revision {head}"
+    assert state.logged_count == state.change_count, "INV-REV-DENSE: a change is not in the log"
     number = 0
-    for revision in range(state.changes.first, state.revision + 1):
+    for revision in range(state.changes.first, head + 1):
         changes = state.changes.at(revision)
         if revision > state.compact_revision:
-            assert changes, "INV-REV-DENSE"
+            assert changes, f"INV-REV-DENSE: revision {revision} has no change"
         for change in changes:
-            assert change.mod == revision, "INV-REV-DENSE"
-            assert change.number > number, "INV-REV-DENSE"
+            assert change.mod == revision, f"INV-REV-DENSE: {_named(change)} lies at {revision}"
+            assert change.number > number, f"INV-REV-DENSE: {_named(change)} is out of order"
             number = change.number
 
 
 def _check_keys(state: State) -> None:
     index = state.index
     low, high = index.positions(b"", None)
-    keys = list(index.keys_between(low, high))
-    assert keys == sorted(index.live), "INV-INDEX-ORDER"
+    for listed, live in zip_longest(index.keys_between(low, high), sorted(index.live)):
+        assert listed == live, f"INV-INDEX-ORDER: the index lists {listed!r} in place of {live!r}"
     for key, version in index.live.items():
-        assert version.key == key, "INV-INDEX-ORDER"
-        assert version.version >= 1, "INV-INDEX-ORDER"
-        assert version.create <= version.mod, "INV-INDEX-ORDER"
+        is_sound = version.key == key and version.version >= 1 and version.create <= version.mod
+        assert is_sound, f"INV-INDEX-ORDER: {key!r} is live as {_named(version)}"
     for key, older in index.history.items():
-        versions = index.all_versions(key)
-        numbers = [version.number for version in versions]
-        assert numbers == sorted(set(numbers)), "INV-INDEX-ORDER"
-        assert older, "INV-INDEX-ORDER"
-        for before, after in pairwise(versions):
-            if after.version > 1:
-                assert before.version == after.version - 1, "INV-INDEX-ORDER"
-                assert before.create == after.create, "INV-INDEX-ORDER"
+        assert older, f"INV-INDEX-ORDER: {key!r} has an empty history"
+        for before, after in pairwise(index.all_versions(key)):
+            is_next = before.version == after.version - 1 and before.create == after.create
+            is_sound = before.number < after.number and (is_next or after.version <= 1)
+            assert is_sound, f"INV-INDEX-ORDER: {_named(after)} follows {_named(before)}"
+    known = len(index.live.keys() | index.history.keys())
+    scanned = index.population(b"", None)
+    assert scanned == known, f"INV-INDEX-ORDER: old reads scan {scanned} keys of {known}"
     if state.scrubbed_revision == state.compact_revision:
         for versions in map(index.all_versions, index.history):
             kept = [v for v in versions if v.mod <= state.compact_revision]
-            assert len(kept) <= 1, "INV-COMPACT-KEEPS-LATEST"
+            assert len(kept) <= 1, f"INV-COMPACT-KEEPS-LATEST: {_named(kept[0])} is not freed"
+
+
+def _named(version: Version) -> str:
+    return f"version {version.version} of {version.key!r} at revision {version.mod}"
 
 
 def _check_leases(state: State) -> None:
     attached = {(version.lease, key) for key, version in state.index.live.items() if version.lease}
     held = {(lease.id, key) for lease in state.leases.values() for key in lease.keys}
-    assert attached == held, "INV-LEASE-KEYS"
+    assert attached == held, f"INV-LEASE-KEYS: only one of {min(attached ^ held)} names the other"
 
 
 def _check_members(state: State) -> None:
-    assert state.removed.isdisjoint(state.members), "INV-MEMBER-ONCE"
+    both = state.removed & state.members.keys()
+    assert not both, f"INV-MEMBER-ONCE: {min(both):x} is a member, and removed"
     if state.members:
-        assert any(configuration(state.members).values()), "INV-MEMBER-VOTES"
+        assert any(configuration(state.members).values()), "INV-MEMBER-VOTES: no member votes"
 
 
 def _check_auth(state: State) -> None:
@@ -95,5 +101,7 @@ def _check_account(state: State) -> None:
     live_hash += sum(map(removed_hash, state.removed))
     live_hash += sum(map(row_hash, rows(state.auth)))
     live_hash += sum(map(row_hash, all_stored(state.management)))
-    assert total == state.resident_bytes, "INV-ACCOUNT-EXACT"
-    assert live_hash & HASH_MASK == state.live_hash, "INV-SAME-INDEX-SAME-HASH"
+    counted = state.resident_bytes
+    assert total == counted, f"INV-ACCOUNT-EXACT: it accounts {counted} bytes, and holds {total}"
+    is_same = live_hash & HASH_MASK == state.live_hash
+    assert is_same, "INV-SAME-INDEX-SAME-HASH: the state hash is not that of its tables"

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import takewhile
 from pathlib import Path
 
 from sim.batches.task import Found
@@ -13,6 +14,7 @@ _FUZZER_LINES = 8
 _SHRUNK_LINES = 40
 _PLACES = 3
 INVARIANT = re.compile(r"INV-[A-Z]+(?:-[A-Z]+)*")
+_NAMED = re.compile(r"\b(call|watcher|member) (\d+),")
 _ONE_LOG = "One log: a committed index holds the same pack on every member, for ever."
 _BUG = "A broken invariant is a bug of Trine, never of a client (docs/INVARIANTS.md)."
 _CHECKS = {
@@ -66,6 +68,29 @@ def tail_before(lines: Sequence[str], time_us: int) -> tuple[str, ...]:
     return tuple(lines[max(0, end - TAIL_LINES) : end])
 
 
+def tail_of(lines: Sequence[str], found: Found) -> tuple[str, ...]:
+    """Return the last trace lines up to a verdict that bear on it.
+
+    For a conflict of calls or watchers: their own lines, faults, and what their members did.
+    """
+    named = set(_NAMED.findall(" ".join(each for each in found.lines if each.startswith("- "))))
+    places = {"world", *(f"m{number}" for kind, number in named if kind == "member")}
+    own = {f"{kind}={number}" for kind, number in named}
+
+    if not named or found.check == "liveness":
+        return tail_before(lines, found.time_us)
+    of_sides: list[int] = []
+    of_members: list[int] = []
+    for at, line in enumerate(takewhile(lambda each: _time_of(each) <= found.time_us, lines)):
+        _, place, kind, first, *_ = *line.split(" ", 4), ""
+        if kind in ("client", "answer", "watch"):
+            of_sides += [at] * (first in own)
+        elif place in places and kind != "apply":
+            of_members.append(at)
+    of_sides = of_sides[-TAIL_LINES // 2 :]
+    return tuple(lines[at] for at in sorted(of_sides + of_members[len(of_sides) - TAIL_LINES :]))
+
+
 def _time_of(line: str) -> int:
     first = line.split(" ", 1)[0]
     return int(first) if first.isdigit() else 0
@@ -87,7 +112,6 @@ def fuzzer_failed(name: str, seed: int, bug: str, fuzzed: Fuzzed) -> Found:
     earlier = len(fuzzed.steps) - len(steps)
     lines = [
         f"found in: {' < '.join(map(str, fuzzed.places[::-1][:_PLACES]))}",
-        f"this run had: {'; '.join(fuzzed.limits)}",
         *([f"unusual odds: {odds_words(fuzzed)}"] if fuzzed.odds else []),
         *([f"… {earlier} earlier lines"] if earlier else []),
         *steps,
@@ -96,7 +120,8 @@ def fuzzer_failed(name: str, seed: int, bug: str, fuzzed: Fuzzed) -> Found:
         else f"shrink it: {fuzz_command(name, seed, bug).replace('--trace', '--seeds 1')}",
         f"all steps: {fuzz_command(name, seed, bug)}",
     ]
-    return Found("fuzzer", f"fuzzer/{name}", fuzzed.guarantee, fuzzed.broken, tuple(lines), 0)
+    klass, limits = f"fuzzer/{name}", "; ".join(fuzzed.limits)
+    return Found("fuzzer", klass, fuzzed.guarantee, fuzzed.broken, tuple(lines), limits=limits)
 
 
 def fuzz_command(name: str, seed: int, bug: str, only: Sequence[int] | None = None) -> str:
@@ -114,6 +139,12 @@ def headline(found: Found) -> str:
     """Return the class of a verdict, its time and its reason. A fuzzer has no common clock."""
     when = "" if found.check == "fuzzer" else f" at {found.time_us / 1e6:.3f} s"
     return f"{found.klass}{when}  {found.why}"
+
+
+def details(found: Found) -> list[str]:
+    """Return the lines below the headline of a verdict."""
+    limits = [f"this run had: {found.limits}"] if found.limits else []
+    return [f"    {line}" for line in (f"guarantee: {found.words}", *limits, *found.lines)]
 
 
 def broken(error: AssertionError, time_us: int = 0) -> Found:

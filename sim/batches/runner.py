@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 from attrs import define, evolve, field, frozen
 
 from sim.batches.batch_file import BatchFile
-from sim.batches.findings import headline
+from sim.batches.findings import details, headline
 from sim.batches.guide import Guide
 from sim.batches.pool import Pool
 from sim.batches.progress import Progress, Totals, count, progress_line
@@ -429,8 +429,7 @@ def failure_words(batch: Batch, outcome: Outcome) -> str:
     for position, found in enumerate(outcome.found[:3]):
         begin = f"FAIL seed {outcome.seed} " if not position else "  and "
         lines.append(f"{begin}{headline(found)}")
-        lines.append(f"    guarantee: {found.words}")
-        lines += (f"    {line}" for line in found.lines)
+        lines += details(found)
     if len(outcome.found) > 3:
         lines.append(f"  and {len(outcome.found) - 3} more")
     if outcome.tail:

@@ -61,6 +61,8 @@ class Found:
     why: str = ""
     lines: tuple[str, ...] = ()
     time_us: int = 0
+    limits: str = ""
+    """The limits of the product that the run had lowered; in its first verdict only."""
 
 
 @frozen

@@ -13,7 +13,7 @@ from pathlib import Path
 from attrs import evolve, frozen
 
 from net.native.twins import chosen
-from sim.batches.findings import broken, diverged, fuzzer_failed, tail_before
+from sim.batches.findings import broken, diverged, fuzzer_failed, tail_of
 from sim.batches.rounds import runs_of
 from sim.batches.task import Found, Outcome, Task
 from sim.check import check
@@ -32,7 +32,7 @@ from sim.plans.plan import Item, Plan
 from sim.planted import BUGS, planted
 from sim.runs.marks import marks_of
 from sim.runs.run import Run, run
-from sim.runs.small_limits import as_long_packs
+from sim.runs.small_limits import as_long_packs, lowered_limits
 
 _SHRINKING_RUNS = 80
 """For the first failure of a round: it must end within the time limit of a task."""
@@ -97,10 +97,22 @@ def attempt(plan: Plan, *, tier: int = 1, trace: bool = False) -> Trial:
     found = (*diverged(done.divergences), *judged(done.history))
     if done.broken is not None:
         found = (*found, broken(done.broken, done.history.ended_us))
+    if found:
+        found = evolve(found[0], limits="; ".join(limits_of(plan))), *found[1:]
     for name, each in fuzzed.items():
         if each.broken:
             found = (*found, fuzzer_failed(name, plan.seed, plan.options.bug, each))
     return Trial(plan, done, found)
+
+
+def limits_of(plan: Plan) -> list[str]:
+    """Say which limits of the product a plan's run lowers. Most follow from its seed."""
+    is_long = _has_long_packs(plan.options.bug, plan.seed)
+    return lowered_limits(plan.seed, plan.options.slices, has_long_packs=is_long)
+
+
+def _has_long_packs(bug: str, seed: int) -> bool:
+    return not bug and seed % 3 == 2
 
 
 @contextmanager
@@ -111,7 +123,7 @@ def product_with(bug: str, seed: int = 0) -> Generator[None]:
     Without a bug, one seed of three treats all packs as long ones.
     """
     wire = chosen(native=not bug and os.environ.get("TRINE_WIRE") != "python")
-    with wire, as_long_packs(not bug and seed % 3 == 2), planted(bug):
+    with wire, as_long_packs(_has_long_packs(bug, seed)), planted(bug):
         yield
 
 
@@ -172,7 +184,7 @@ def perform(task: Task) -> Outcome:
         kept = _keep(task, trial)
         traced = attempt(plan, tier=task.tier, trace=True).run
         if traced is not None and trial.found[0].check != "fuzzer":
-            tail = tail_before(traced.trace_lines, trial.found[0].time_us)
+            tail = tail_of(traced.trace_lines, trial.found[0])
     history = History() if done is None else done.history
     states: Mapping[str, int] = {} if done is None else done.states
     infos = sum(type(call.result) is Unknown for call in history.calls)

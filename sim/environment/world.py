@@ -47,9 +47,10 @@ SNAPSHOT = Kind(8, "snapshot", ("to", "index"))
 INSTALL = Kind(9, "install", ("index", "rev"))
 FAULT = Kind(10, "fault", ("what", "state", "members", "detail"))
 APPLY = Kind(11, "apply", ("index", "term", "hash"))
-CLIENT = Kind(12, "client", ("ask", "what"))
-ANSWER = Kind(13, "answer", ("ask", "what", "rev"))
+CLIENT = Kind(12, "client", ("call", "process", "detail"))
+ANSWER = Kind(13, "answer", ("call", "what", "detail"))
 DEATH = Kind(14, "death", ("why",))
+WATCH = Kind(15, "watch", ("watcher", "detail"))
 
 NET = -1
 """In notes about links, this takes the place of the member's number."""

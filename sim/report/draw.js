@@ -141,8 +141,8 @@ function plate(words, x, y, size, ground, room, weight = "", colour = "ink") {
 }
 
 function drawBands(lane, number, from, to) {
-  const ends = [];
-  let below = 0;
+  const ends = [], labels = [];
+  let slots = 0, below = 0;
   for (const f of faults) {
     if (!f.members.includes(number)) continue;
     let slot = ends.findIndex((end) => end <= f.from);
@@ -154,15 +154,18 @@ function drawBands(lane, number, from, to) {
     pen.fillStyle = colours["f-" + f.group];
     pen.fillRect(x, y, 5, h);
     hit(x - 1, y - 1, 7, h + 2, "fault", f);
-    const room = Math.min(h, 130) - 8, free = y + 4 >= below;
-    if (free && room > 40) {
-      pen.save();
-      pen.translate(lane.x + 2 + 6 * Math.min(ends.length, 4) + 1, y + 4);
-      pen.rotate(Math.PI / 2);
-      text(f.what.replaceAll("_", " "), 0, 0, 10, "ink", room);
-      below = y + 8 + Math.min(pen.measureText(f.what).width, room);
-      pen.restore();
-    }
+    slots = Math.max(slots, slot % 4 + 1);
+    labels.push([f.what.replaceAll("_", " "), y + 4]);
+  }
+  // Beside all bands, one below the other. One that would begin far from its band is left out.
+  for (const [words, y] of labels) {
+    if (below - y > 30) continue;
+    pen.save();
+    pen.translate(lane.x + 3 + 6 * slots, Math.max(y, below));
+    pen.rotate(Math.PI / 2);
+    text(words, 0, 0, 10, "ink");
+    below = Math.max(y, below) + pen.measureText(words).width + 10;
+    pen.restore();
   }
 }
 
@@ -330,8 +333,11 @@ function drawWatcher(lane, from, to) {
       hit(middle - 7, sy - 5, lane.w - 6, 10, "seen", { watcher: w, seen: s });
       if (sy - last < 11) continue;
       last = sy;
-      const words = { events: `${s.rev}` + (s.count > 1 ? ` ×${s.count}` : ""), created: `new ${s.rev}`,
-        progress: `≤ ${s.rev}`, canceled: "ended", lost: "broken" }[s.kind];
+      const choices = { events: [`${s.rev}` + (s.count > 1 ? ` ×${s.count}` : ""), `${s.rev}`],
+        created: [`new ${s.rev}`, "new"], progress: [`≤ ${s.rev}`, `≤${s.rev}`], canceled: ["ended"],
+        lost: ["broken", "lost"] }[s.kind];
+      pen.font = `10px ${FONT}`;
+      const words = choices.find((each) => pen.measureText(each).width <= room) ?? choices.at(-1);
       text(words, middle + 9, sy + 4, 10, s.kind === "events" ? "ink" : "faint", room);
     }
     if (bad) number(middle - 14, Math.max(yAt(badTime(w)), HEAD + 8), bad);
@@ -357,6 +363,10 @@ function drawErrors(from, to) {
     line(GUTTER - 14, yAt(S.healed), view.total, yAt(S.healed), "accent", 1, [2, 4]);
 }
 
+const isInConflict = (lane) => lane.group === "client"
+  ? callLanes[lane.n].some((c) => badge.get("call " + c.number))
+  : lane.group === "watcher" && watchLanes[lane.n].some((w) => badge.get("watcher " + w.number));
+
 function drawHead() {
   pen.fillStyle = colours.panel;
   pen.fillRect(0, 0, Math.max(view.total, view.width), HEAD);
@@ -368,7 +378,8 @@ function drawHead() {
     if (!mine.length) continue;
     const next = view.lanes[view.lanes.indexOf(mine.at(-1)) + 1];
     text(titles[group], mine[0].x + 2, 14, 11, "faint", (next?.x ?? view.width) - mine[0].x - 4);
-    for (const lane of mine) text(lane.title, lane.x + 4, 32, 12.5, "ink", lane.w - 6, "bold");
+    for (const lane of mine)
+      text(lane.title, lane.x + 4, 32, 12.5, isInConflict(lane) ? "error" : "ink", lane.w - 6, "bold");
   }
   if (view.traffic.w) text("traffic", view.traffic.x - 2, 32, 9.5, "faint", view.traffic.w + 12);
 }

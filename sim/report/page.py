@@ -12,6 +12,7 @@ from pathlib import Path
 from attrs import asdict, evolve
 
 from sim.histories import wording
+from sim.report import lanes
 from sim.report.latency import plot
 from sim.report.scene import (
     SIZE_BYTES_MAX,
@@ -76,14 +77,17 @@ def page(picture: Picture, size_bytes_max: int = SIZE_BYTES_MAX) -> str:
     end = duration_of(picture.history, parse_all(picture.trace[-1:]))
     bug = picture.plan.options.bug
     title = f"seed {seed}" + (f" with planted bug {bug}" if bug else "")
+    named = _lane_names(picture, end)
+    verdicts = [_wrong(place, each, named) for place, each in enumerate(picture.wrongs)]
     body = "".join(
         (
             f"<header><h1>{escape(title)}: {_sum(picture)}</h1>",
             _facts(picture, end),
-            "".join(_wrong(place, each) for place, each in enumerate(picture.wrongs)),
-            "" if picture.wrongs else _clean(picture),
+            verdicts[0] if verdicts else _clean(picture),
             "</header><main>",
             board(left_out(drawn), bool(picture.wrongs)),
+            "<h2>Later verdicts</h2>" * (len(verdicts) > 1),
+            *verdicts[1:],
             "<h2>Run it again</h2>",
             f'<pre class="replay" id="replay">{escape(_replay(picture))}</pre>',
             "<h2>Latency of operations</h2>",
@@ -143,13 +147,29 @@ def _facts(picture: Picture, end_us: int) -> str:
     digest = (
         f' · digest <span class="mono">{escape(picture.digest)}</span>' if picture.digest else ""
     )
-    return f'<p class="facts">{" · ".join(words)}{digest}</p>'
+    limits = f"<br>Lowered limits: {escape('; '.join(picture.limits))}" * bool(picture.limits)
+    return f'<p class="facts">{" · ".join(words)}{digest}{limits}</p>'
 
 
-def _wrong(place: int, wrong: Wrong) -> str:
+def _lane_names(picture: Picture, end_us: int) -> dict[str, str]:
+    """Return the heading of the lane of each call and watcher, as "c0" for "call 7"."""
+    calls, watchers = picture.history.calls, picture.history.watchers
+    of_process, of_watchers = (
+        lanes.client_lanes(calls, end_us),
+        lanes.watcher_lanes(watchers, end_us),
+    )
+    names = {f"call {each.number}": f"c{of_process[each.process]}" for each in calls}
+    pairs = zip(watchers, of_watchers, strict=True)
+    return names | {f"watcher {each.number}": f"w{lane}" for each, lane in pairs}
+
+
+def _wrong(place: int, wrong: Wrong, lane_names: Mapping[str, str]) -> str:
     """Return a broken guarantee: its text, how it was broken, and what each side saw."""
     kind = "" if wrong.is_violation else " open"
-    sides = "".join(side_item(side.who, side.saw, side.what) for side in wrong.sides)
+    sides = "".join(
+        side_item(*side, lane_names.get(side.what, "")) if side.who else _place_item(side.saw)
+        for side in wrong.sides
+    )
     return (
         f'<section class="verdict{kind}" id="verdict-{place}">'
         f"<h2>{escape(wrong.klass)} at {wrong.time_us / 1e6:.6f} s</h2>"
@@ -161,13 +181,18 @@ def _wrong(place: int, wrong: Wrong) -> str:
     )
 
 
-def side_item(who: str, saw: str, what: str) -> str:
+def _place_item(place: str) -> str:
+    return f'<li class="place"><code>{escape(place)}</code></li>'
+
+
+def side_item(who: str, saw: str, what: str, lane: str = "") -> str:
     """Return one side of a conflict. An operation links to its place in the picture."""
     name = escape(wording.shown_line(who, 600))
     if what.startswith("call "):
         name = f'<a href="#board" data-call="{escape(what[5:])}">{name}</a>'
     saw = escape(wording.shown_line(saw, 1_200))
-    return f'<li>{name}<span class="saw">saw {saw}</span></li>'
+    tag = f' data-lane="{lane}"' * bool(lane)
+    return f'<li><span{tag}>{name}</span><span class="saw">saw {saw}</span></li>'
 
 
 def _clean(picture: Picture) -> str:
@@ -191,9 +216,9 @@ def board(missing: Sequence[str], has_error: bool) -> str:
     )
     note = "Left out of this file, to keep it small: " + "; ".join(missing) + "."
     return (
-        '<h2 id="what-happened">What happened</h2>'
         "<noscript><p>Only the picture needs JavaScript.</p></noscript>"
-        f'<div id="tools" role="toolbar" aria-label="Picture">{buttons}'
+        '<div id="tools" role="toolbar" aria-label="Picture">'
+        f'<h2 id="what-happened">What happened</h2>{buttons}'
         '<button type="button" id="theme">light or dark</button>'
         '<output id="window" aria-live="polite"></output></div>'
         '<div id="board"><div id="scroll" tabindex="0" role="application" '

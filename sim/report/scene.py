@@ -95,6 +95,8 @@ class Picture:
     digest: str = ""
     replay: str = ""
     """The command that repeats the run. "": the one for the seed."""
+    limits: tuple[str, ...] = ()
+    """The limits of the product that the run had lowered."""
 
 
 def packed(value: Json) -> str:

@@ -234,6 +234,9 @@ byId("theme").addEventListener("click", () =>
   theme(document.documentElement.dataset.theme === "dark" ? "light" : "dark"));
 const asked = new URLSearchParams(location.hash.slice(1));
 theme(asked.get("theme") ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light"));
+// The picture ends with the window, so that the first error shows without scrolling.
+const room = innerHeight - byId("board").getBoundingClientRect().top - scrollY - 10;
+if (room >= 300) document.documentElement.style.setProperty("--board", room + "px");
 new ResizeObserver(resize).observe(scroll);
 resize();
 if (asked.has("from")) show(+asked.get("from") * 1e6, +asked.get("to") * 1e6);

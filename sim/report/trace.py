@@ -7,6 +7,7 @@ Times never decrease. Only the facts in `LOOSE` can have values with spaces.
     26924100 net send link=0>1 id=771 bytes=120 what=append
     26924900 net recv link=0>1 id=771
     26925000 net drop link=1>0 id=772 why=old connection
+    26925000 m1 client call=95 process=2 detail=get k
     26925000 world fault what=halves state=on members=1,2 detail=2000 ms
 """
 
@@ -18,7 +19,7 @@ KINDS: Mapping[str, frozenset[str]] = {
     "m": frozenset(
         {
             *("turn", "role", "crash", "start", "death"),
-            *("snapshot", "install", "apply", "client", "answer", "platter"),
+            *("snapshot", "install", "apply", "client", "answer", "watch", "platter"),
         }
     ),
     "net": frozenset(("send", "recv", "drop", "bytes")),

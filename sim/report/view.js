@@ -51,7 +51,7 @@ function span(us) {
 // Members get the most width, then clients, then watchers. Below the minimum the board scrolls.
 function layOut() {
   const counts = [S.members.length, callLanes.length, watchLanes.length];
-  const least = [112, 60, 46], most = [170, 130, 110];
+  const least = [112, 60, 58], most = [170, 130, 110];
   const traffic = S.messages.traffic.length ? 34 : 0;
   const fixed = GUTTER + traffic + GAP * 3 + 12;
   const room = view.width - fixed;

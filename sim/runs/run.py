@@ -10,12 +10,13 @@ over stays in the history as it is, and the checks report it.
 """
 
 import gc
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from attrs import asdict, define, field
 
-from core.mvcc.loading import BrokenStateError
+from sim.audit.raised import as_broken, raised_by
 from sim.environment.world import World
 from sim.fault_injection.cluster import Cluster
 from sim.fault_injection.faults import Faults
@@ -26,6 +27,7 @@ from sim.plans.plan import Plan
 from sim.runs.decode_cache import loads_recalled
 from sim.runs.slices import sliced
 from sim.runs.small_limits import few_lives, small_limits
+from sim.runs.tracing import TracingRecorder
 from sim.tier_1.tier1 import Tier1Cluster
 from sim.workloads.catalogue import perform
 from sim.workloads.clients import Clients
@@ -85,32 +87,18 @@ def _run(plan: Plan, *, trace: bool) -> Run:
     world = World(plan.seed, trace=trace)
     cluster = Tier1Cluster(world, plan.options)
     steps = course(plan, cluster, tier=1)
-    broken: AssertionError | None = None
-    until_us = next(steps)
     try:
+        until_us = next(steps)
         while True:
-            try:
-                world.run_until(until_us)
-            except BrokenStateError as error:
-                # The member refuses to load an inconsistent state. In production its process would
-                # end.
-                broken = AssertionError(f"a member refused an inconsistent state: {error}")
-                until_us = steps.throw(broken)
-            except AssertionError as error:
-                broken = error
-                until_us = steps.throw(error)
-            else:
-                until_us = next(steps)
+            error = raised_by(partial(world.run_until, until_us))
+            until_us = next(steps) if error is None else steps.throw(as_broken(error))
     except StopIteration as over:
         done: Run = over.value
-    try:
-        cluster.close()
-    except AssertionError as error:
-        broken = broken or error
+    if (error := raised_by(cluster.close)) is not None:
+        done.broken = done.broken or as_broken(error)
     world.forget()
     done.stats["turns"] = sum(member.turns for member in cluster.members)
     done.stats["entries"] = len(cluster.hashes)
-    done.broken = broken
     cluster.forget()
     return done
 
@@ -137,7 +125,7 @@ def run_whole(plan: Plan, *, trace: bool) -> Run:
                     until_us = next(steps)
         except StopIteration as over:
             done: Run = over.value
-        done.broken = broken or cluster.contradiction()
+        done.broken = done.broken or cluster.contradiction()
         done.stats["turns"] = cluster.turns
         done.stats["entries"] = len(cluster.log.hashes)
         found.append(done)
@@ -165,12 +153,14 @@ def course(plan: Plan, cluster: Cluster, *, tier: int) -> Generator[int, None, R
     """
     options, world = plan.options, cluster.world
     history = History(facts=_facts(plan, tier))
-    recorder = Recorder(history, lambda: world.now_us)
+    plain = Recorder(history, lambda: world.now_us)
+    recorder = TracingRecorder(history, world) if world.is_traced else plain
     faults = Faults(cluster, history.faults)
     clients = Clients(options, perform, cluster, world, recorder)
+    broken: AssertionError | None = None
     try:
         for member in range(cluster.size):
-            cluster.start(member)
+            _perform(partial(cluster.start, member))
         faults.start(plan.items, options.duration_ms)
         clients.start(plan.items)
         yield options.duration_ms * 1000
@@ -180,8 +170,9 @@ def course(plan: Plan, cluster: Cluster, *, tier: int) -> Generator[int, None, R
         if missing and options.scenario:
             # Clients avoid members that do not answer, so their history may not show it.
             cluster.audit.found["INV-ALL-CATCH-UP"] = world.now_us, missing
-        cluster.audit_stores()
-    except AssertionError:
+        _perform(cluster.audit_stores)
+    except AssertionError as error:
+        broken = error
         # The run ended early: the checks judge what was seen so far, and expect no recovery.
         history.healed_us = NEVER_US
     recorder.end()
@@ -199,8 +190,14 @@ def course(plan: Plan, cluster: Cluster, *, tier: int) -> Generator[int, None, R
         "simulated_us": history.ended_us,
     }
     return Run(
-        history, world.digest(), world.marks, world.lines, stats, None, audit.found, audit.states
+        history, world.digest(), world.marks, world.lines, stats, broken, audit.found, audit.states
     )
+
+
+def _perform(work: Callable[[], object]) -> None:
+    """Raise any exception of the product as a broken invariant."""
+    if (error := raised_by(work)) is not None:
+        raise as_broken(error)
 
 
 def _settle(world: World, cluster: Cluster) -> Generator[int, None, str]:

@@ -17,13 +17,13 @@ from core.events.effects import Effect
 from core.events.inputs import Committed
 from core.events.watch_types import WatchStream
 from core.model.codec import ProposalId
-from core.mvcc import invariants
 from core.mvcc.state import State
 from net import faultpoint
 from net.event_loop.driver import Driver
 from net.raft.replicator import Configuration, Entry
 from sim.audit.durability import Platter
 from sim.audit.members import Audit
+from sim.audit.states import require_consistent
 from sim.consensus.engines import kind_of
 from sim.consensus.ledger import Ledger
 from sim.consensus.raft_checker import RaftChecker
@@ -409,7 +409,7 @@ class Tier1Cluster(Directories1):
         faultpoint.install(None)
         for machine in self.members:
             if machine.is_up:
-                invariants.check(machine.driver.node.state)
+                require_consistent(machine.number, machine.driver.node.state)
             machine.crash("all", "end")
 
     def forget(self) -> None:
@@ -461,7 +461,7 @@ class Tier1Cluster(Directories1):
                 f"INV-SAME-INDEX-SAME-HASH: member {number} differs at index {index}"
             )
         if index % CHECK_ENTRIES == 0:
-            invariants.check(state)
+            require_consistent(number, state)
 
     def _fork(self, index: int) -> None:
         del self.hashes[index:]
@@ -488,6 +488,6 @@ def _take_apart(machine: Member) -> None:
 
     There is nothing left to break if the next life refused to start.
     """
-    if machine.life and vars(machine.driver):
+    if hasattr(machine, "driver") and vars(machine.driver):
         vars(machine.driver.node).clear()
         vars(machine.driver).clear()

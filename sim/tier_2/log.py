@@ -8,6 +8,7 @@ It checks INV-SAME-INDEX-SAME-HASH at every entry, and the invariants of the sta
 
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import count
 from typing import cast
 
 from attrs import define, field
@@ -15,12 +16,12 @@ from attrs import define, field
 from core.events.effects import Effect
 from core.events.inputs import CommandReceived, CommandsReceived, Committed, Input
 from core.model.codec import ProposalId
-from core.mvcc import invariants
 from core.mvcc.state import State
 from core.node import Node
 from net.etcd.calls import Call, Hidden
 from sim.audit.members import OBSERVED, Audit, one_by_one
 from sim.audit.offers import Offers
+from sim.audit.states import require_consistent
 from sim.environment.world import APPLY, World
 from sim.histories.history import Logged
 from sim.histories.logbook import parted, written
@@ -119,7 +120,7 @@ class CommonLog:
         same = self.hashes[index - 1] == found
         self._hold(same, f"INV-SAME-INDEX-SAME-HASH: member {number} differs at index {index}")
         if index % CHECK_ENTRIES == 0:
-            invariants.check(state)
+            require_consistent(number, state)
 
     def _hold(self, is_so: bool, words: str) -> None:
         if not is_so:
@@ -132,11 +133,14 @@ class CommonLog:
         self.log += written(given, effects, rev=rev, calls=self._calls, time_us=now_us)
 
 
-def contradiction(states: Iterable[State]) -> AssertionError | None:
-    """Return the first broken invariant of these states; None if they are consistent."""
+def contradiction(states: Iterable[State], members: Iterable[int] = ()) -> AssertionError | None:
+    """Return the first broken invariant of these states; None if they are consistent.
+
+    `members`: the machines that have them; by default they count from 0.
+    """
     try:
-        for state in states:
-            invariants.check(state)
+        for member, state in zip(members or count(), states, strict=False):
+            require_consistent(member, state)
     except AssertionError as error:
         return error
     return None

@@ -378,8 +378,10 @@ class Tier2Cluster(Disks, Directories2):
 
     def contradiction(self) -> AssertionError | None:
         """Return the first broken invariant in the states of serving members."""
-        lives = (machine.running for machine in self.machines if machine.serves)
-        return contradiction(life.opened.driver.node.state for life in lives if life is not None)
+        lives = {
+            each.number: each.running for each in self.machines if each.serves and each.running
+        }
+        return contradiction((life.opened.driver.node.state for life in lives.values()), lives)
 
     @property
     def turns(self) -> int:
