@@ -454,10 +454,11 @@ def check(history: str) -> None:
 @sim.command()
 @click.argument("names", nargs=-1, metavar="[NAME]...")
 @click.option("--quick", is_flag=True, help="Try each bug once, within three times its budget.")
+@click.option("--directed", is_flag=True, help="Run only the plans that were written for the bugs.")
 @click.option(
     "-j", "--jobs", type=click.IntRange(1), help="Worker processes.  [default: one per core]"
 )
-def bugs(names: tuple[str, ...], quick: bool, jobs: int | None) -> None:
+def bugs(names: tuple[str, ...], quick: bool, jobs: int | None, directed: bool = False) -> None:
     """Check that each planted bug is found.
 
     Fails if a bug is missed by its check, or if a check has no bug.
@@ -468,7 +469,8 @@ def bugs(names: tuple[str, ...], quick: bool, jobs: int | None) -> None:
     for name in names:
         if name not in BUGS:
             _refuse("bugs", _no_bug(name, BUGS))
-    sys.exit(run_gate(names, quick=quick, jobs=jobs or _cores(), say=click.echo))
+    jobs = jobs or _cores()
+    sys.exit(run_gate(names, quick=quick, jobs=jobs, say=click.echo, directed_only=directed))
 
 
 @sim.command()

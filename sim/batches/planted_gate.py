@@ -2,8 +2,12 @@
 
 It also fails for a check or a class of verdict without a bug.
 
-    quick    the directed plan, and at most three budgets of seeds from one start
-    whole    the same from several starts; the budgets are derived from these results
+    directed   only the directed plan
+    quick      also at most three budgets of seeds from one start
+    whole      the same from several starts; the budgets are derived from these results
+
+Any change of the product moves the timing of a run. So a directed plan that shows nothing is tried
+again with other seeds, which change its timing and keep its items.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -23,7 +27,10 @@ from sim.planted.classes import unearned
 
 STARTS: Final = (0, 1_000, 2_000, 3_000, 4_000)
 TIMES_BUDGET: Final = 3
-_COLUMNS: Final = ("bug", "tier", "check", "directed", "seeds", "budget", "seen as", "")
+DIRECTED_SEEDS: Final = 8
+FUZZER_SEEDS: Final = 200
+"""The same for a fuzzer's bug, whose steps are all drawn."""
+_COLUMNS: Final = ("bug", "tier", "check", "directed", "seeds", "budget", "CPU s", "seen as", "")
 
 
 @define
@@ -39,6 +46,7 @@ class Hunt:
     under_way: bool = False
     seen: dict[str, int] = field(factory=dict[str, int])
     died: str = ""
+    spent_ms: int = 0
 
     @property
     def is_over(self) -> bool:
@@ -54,12 +62,14 @@ class Hunt:
             overrides={**self.bug.options, "bug": self.bug.name},
             off=self.bug.off,
             directed=self.directed,
+            reseeded=self.tried if self.directed else 0,
         )
 
     def take(self, outcome: Outcome) -> None:
         """Record the result of a run."""
         self.under_way = False
         self.tried += 1
+        self.spent_ms += outcome.took_ms
         self.died = outcome.died or self.died
         for found in outcome.found:
             self.seen[found.klass] = self.seen.get(found.klass, 0) + 1
@@ -69,10 +79,14 @@ class Hunt:
         )
 
 
-def hunts_of(bugs: Sequence[Bug], *, quick: bool) -> list[Hunt]:
+def hunts_of(bugs: Sequence[Bug], *, quick: bool, directed_only: bool = False) -> list[Hunt]:
     """Return all searches for these bugs."""
-    hunts = [Hunt(bug, 1, 1, directed=True) for bug in bugs if bug.directed is not None]
-    for start in STARTS[:1] if quick else STARTS:
+    hunts = [
+        Hunt(bug, 1, FUZZER_SEEDS if bug.check == "fuzzer" else DIRECTED_SEEDS, directed=True)
+        for bug in bugs
+        if bug.directed is not None
+    ]
+    for start in () if directed_only else STARTS[:1] if quick else STARTS:
         hunts += (Hunt(bug, start, bug.budget * TIMES_BUDGET) for bug in bugs if bug.budget)
     return hunts
 
@@ -84,10 +98,11 @@ def run_gate(
     jobs: int,
     say: Callable[[str], None],
     pool_of: Callable[[int], Pool] = lambda size: Pool(size, patience=TimeLimits(tasks_each=200)),
+    directed_only: bool = False,
 ) -> Worth:
     """Search for all bugs, or for those named. Prints a table and the errors."""
     bugs = [BUGS[name] for name in names] if names else list(BUGS.values())
-    hunts = hunts_of(bugs, quick=quick)
+    hunts = hunts_of(bugs, quick=quick, directed_only=directed_only)
     with pool_of(jobs) as pool:
         hunt(pool, hunts)
     seen = {klass for each in hunts for klass in each.seen}
@@ -100,7 +115,8 @@ def run_gate(
     say(table(_COLUMNS, rows))
     for fault in faults:
         say(fault)
-    say(f"{len(bugs)} planted bugs: " + (f"{len(faults)} errors" if faults else "all found"))
+    spent = f"{sum(each.spent_ms for each in hunts) / 1000:.0f} CPU seconds"
+    say(f"{len(bugs)} planted bugs, {spent}: {f'{len(faults)} errors' if faults else 'all found'}")
     if any(each.died and not each.caught for each in hunts):
         return Worth.HARNESS
     return Worth.VERDICT if faults else Worth.CLEAN
@@ -150,13 +166,18 @@ def row_of(bug: Bug, hunts: Sequence[Hunt]) -> tuple[Sequence[str], str]:
         bug.name,
         str(bug.tier),
         bug.check,
-        "yes" if directed is not None and directed.caught else "no",
+        "no" if directed is None or not directed.caught else _directed_words(directed.tried),
         " ".join(tries),
         str(bug.budget),
+        f"{sum(each.spent_ms for each in hunts) / 1000:.1f}",
         " ".join(seen[:3]),
         "MISSED" if fault else "ok",
     )
     return row, fault
+
+
+def _directed_words(tried: int) -> str:
+    return "yes" if tried == 1 else f"try {tried}"
 
 
 def unexercised(bugs: Sequence[Bug]) -> Iterator[str]:

@@ -4,11 +4,10 @@ They are never part of production code; `planted` enables one for the duration o
 check proves something only if it finds a bug of this catalogue.
 """
 
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
 
-from sim.planted.again import AGAIN
 from sim.planted.bug import Bug
 from sim.planted.compacting import COMPACTING
 from sim.planted.converging import CONVERGING
@@ -20,7 +19,6 @@ from sim.planted.identifying import IDENTIFYING
 from sim.planted.leasing import LEASING
 from sim.planted.living import LIVING
 from sim.planted.native import NATIVE
-from sim.planted.ordering import ORDERING
 from sim.planted.parts import PARTS
 from sim.planted.permitting import PERMITTING
 from sim.planted.reading import READING
@@ -35,14 +33,41 @@ from sim.planted.writing import WRITING
 
 _GROUPS: Final = (
     READING, WRITING, NATIVE,
-    COMPACTING, WATCHING, LEASING, CONVERGING, ORDERING, ENDURING, LIVING,
-    ELECTING, REPLICATING, TELLING, AGAIN, FORGETTING, IDENTIFYING, FIELDS,
+    COMPACTING, WATCHING, LEASING, CONVERGING, ENDURING, LIVING,
+    ELECTING, REPLICATING, TELLING, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, UNSEEN, PARTS, STALLING, ROTTING,
 )  # fmt: skip
 
-BUGS: Final[Mapping[str, Bug]] = {
-    name: bug for group in _GROUPS for name, bug in group.bugs.items()
+_TWICE: Final = (
+    "leader_reads_alone", "any_member_answers_reads", "answers_before_commit",
+    "pack_applied_twice_after_a_snapshot", "install_skips_what_is_compacted",
+    "watchers_stay_behind_after_install", "deposed_leader_confirms_keepalive",
+    "leader_trusts_its_last_round",
+)  # fmt: skip
+_EARLIER_NAMES: Final = {
+    "acknowledged_before_synced": "raft_acknowledges_before_synced",
+    **{f"{name}_by_raft": name for name in _TWICE},
 }
+"""Releases had these bugs once for each of two engines."""
+
+
+class _Bugs(Mapping[str, Bug]):
+    """The bugs by name, in order. Earlier names find their bug too, but are not listed."""
+
+    def __init__(self) -> None:
+        self._bugs = {name: bug for group in _GROUPS for name, bug in group.bugs.items()}
+
+    def __getitem__(self, name: str) -> Bug:
+        return self._bugs[_EARLIER_NAMES.get(name, name)]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._bugs)
+
+    def __len__(self) -> int:
+        return len(self._bugs)
+
+
+BUGS: Final[Mapping[str, Bug]] = _Bugs()
 
 
 @contextmanager

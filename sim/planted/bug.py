@@ -62,8 +62,11 @@ class Catalogue:
     ) -> Callable[[Planter], Planter]:
         """Add a bug. The decorated generator plants it, yields, and removes it.
 
-        Its name and docstring become those of the bug.
+        Its name and docstring become those of the bug. Unless it names an engine or a scenario, its
+        plans have three members on Raft.
         """
+        if not {"engine", "scenario"} & options.keys():
+            options = {"engine": "raft", "members": 3, "spares": 0, **options}
 
         def enter(plant: Planter) -> Planter:
             name = getattr(plant, "__name__", "")
@@ -88,7 +91,7 @@ def script(
     """Return a function that creates a plan with exactly these items."""
     shape = {
         "members": 3,
-        "engine": "perfect",
+        "engine": "raft",
         "workload": "register",
         "clients": 4,
         "watchers": 4,
@@ -127,3 +130,17 @@ def watch(time_ms: int, key: str, end: str = "", *, member: int = 0, **spec: Jso
 def fault(time_ms: int, name: str, **args: Json) -> Item:
     """Return a fault item."""
     return Item(time_ms, "fault", 0, name, args)
+
+
+def clog(time_ms: int, source: int, target: int, ms: int) -> Item:
+    """Return a fault that holds back what one member sends to another."""
+    return fault(time_ms, "clog", **{"from": source, "to": target, "ms": ms})
+
+
+def unaware_leader(time_ms: int) -> tuple[Item, ...]:
+    """Let member 1 take over from member 0, which leads on for two election timeouts."""
+    return (
+        fault(time_ms - 600, "transfer", member=0),
+        *(clog(time_ms, other, 0, 2_800) for other in (1, 2)),
+        fault(time_ms + 1, "transfer", member=1),
+    )

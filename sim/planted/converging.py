@@ -21,6 +21,7 @@ from core.mvcc.writes import Writer
 from sim.environment.swapping import swapped
 from sim.histories.ops import Grant, Put as AskPut, Revoke, Txn as AskTxn
 from sim.planted.bug import Catalogue, ask, fault, script
+from sim.planted.watching import WATCHING
 from sim.runs.small_limits import without_usual_puts
 
 CONVERGING = Catalogue()
@@ -164,4 +165,29 @@ def pack_applied_twice_after_a_snapshot() -> Generator[None]:
         swapped(node.Node, "on_installed", installing),
         swapped(node.Node, "on_committed", doubling),
     ):
+        yield
+
+
+@CONVERGING.bug(
+    "convergence",
+    row=15,
+    budget=8,
+    engine="raft",
+    workload="register",
+    members=3,
+    spares=0,
+    snapshot_entries=20,
+    faults=["partition", "process"],
+    operations=500,
+    directed=WATCHING.bugs["watchers_stay_behind_after_install"].directed,
+)
+def revision_reused_after_an_install() -> Generator[None]:
+    """After an installed snapshot, the next change reuses a revision."""
+    install = node.Node.on_installed
+
+    def behind(self: node.Node, given: inputs.Installed) -> None:
+        install(self, given)
+        given.state.revision -= 1
+
+    with swapped(node.Node, "on_installed", behind):
         yield

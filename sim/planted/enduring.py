@@ -219,7 +219,6 @@ def finished_segments_are_not_synced() -> Generator[None]:
     budget=10,
     workload="register",
     members=3,
-    engine="perfect",
     faults=["disk"],
     nemesis_ms=300,
     clients=12,

@@ -20,8 +20,7 @@ from core.requests.queries import Queries
 from sim.environment.swapping import swapped
 from sim.histories.ops import Grant, KeepAlive, Put, Range, Revoke
 from sim.plans.plan import Item
-from sim.planted.bug import Catalogue, ask, fault, script, watch
-from sim.planted.ordering import unnoticed
+from sim.planted.bug import Catalogue, ask, fault, script, unaware_leader, watch
 
 LEASING = Catalogue()
 
@@ -39,17 +38,6 @@ def _kept_alive(ttl_s: int, until_ms: int) -> tuple[Item, ...]:
         ask(1_000, Put("k", "a", lease=7)),
         *(ask(at, KeepAlive(7), client=1) for at in range(1_500, until_ms, 1_000)),
         ask(until_ms, Range("k"), client=2),
-    )
-
-
-def _kept_by_the_old_leader(lease: int, at_ms: int) -> tuple[Item, ...]:
-    """Keep a lease alive only through a leader that is cut off meanwhile."""
-    return (
-        fault(at_ms, "transfer", member=0),
-        ask(at_ms + 300, Grant(lease, 2)),
-        ask(at_ms + 350, Put(f"k{lease}", "a", lease=lease)),
-        *(ask(at, KeepAlive(lease)) for at in range(at_ms + 400, at_ms + 4_000, 50)),
-        fault(at_ms + 500, "isolate", member=0, ms=3_500),
     )
 
 
@@ -177,7 +165,7 @@ def followers_expire_leases() -> Generator[None]:
     faults=["partition", "process", "operations"],
     directed=script(
         *_kept_alive(4, 9_500),
-        *(fault(at, "depose", ms=200) for at in (4_000, 5_000, 6_000)),
+        *(fault(4_000 + 1_000 * member, "transfer", member=member) for member in range(3)),
         end_ms=10_000,
     ),
 )
@@ -222,13 +210,14 @@ def promotion_does_not_extend() -> Generator[None]:
     operations=500,
     mix=["lease.grant", "lease.hold", "lease.attach", "lease.keep_alive"],
     directed=script(
-        *(
-            item
-            for lease in range(1, 7)
-            for item in _kept_by_the_old_leader(lease, 900 + lease * 9_000)
-        ),
-        timeout_ms=400,
-        end_ms=64_000,
+        ask(700, Grant(7, 2)),
+        ask(800, Put("k", "a", lease=7)),
+        *unaware_leader(1_000),
+        *(ask(at, KeepAlive(7)) for at in range(900, 2_800, 100)),
+        # The old leader does not know this lease.
+        ask(1_300, Grant(8, 60), client=1, member=1),
+        ask(1_600, KeepAlive(8), client=1),
+        end_ms=5_000,
     ),
 )
 def deposed_leader_confirms_keepalive() -> Generator[None]:
@@ -241,7 +230,7 @@ def deposed_leader_confirms_keepalive() -> Generator[None]:
         else:
             ask_node(self, given)
 
-    with unnoticed(), swapped(Queries, "on_query", trusting):
+    with swapped(Queries, "on_query", trusting):
         yield
 
 

@@ -27,7 +27,7 @@ LIVING = Catalogue()
     directed=script(
         *(ask(900 + 100 * n, Put("k", str(n)), member=n) for n in range(20)),
         *(ask(9_000 + n, Range("k"), client=n, member=n) for n in range(3)),
-        fault(1_500, "depose", ms=300),
+        *(fault(1_200 + 400 * member, "transfer", member=member) for member in range(2)),
     ),
 )
 def reads_end_with_leadership() -> Generator[None]:

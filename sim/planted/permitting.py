@@ -30,7 +30,7 @@ from core.requests.queries import Queries
 from sim.environment.swapping import swapped
 from sim.histories.ops import Json
 from sim.plans.plan import Item, Plan
-from sim.planted.bug import Catalogue, script
+from sim.planted.bug import Catalogue, fault, script
 
 PERMITTING = Catalogue()
 
@@ -42,17 +42,19 @@ def _auth(at_ms: int, do: str, member: int, **args: Json) -> Item:
 
 
 def _revoking(*, writes: bool) -> Callable[[], Plan]:
-    """Return a plan that often takes a permission away, and then uses it at another member."""
+    """Return a plan that often takes a permission away, and then uses it at a member that lags."""
     return script(
+        fault(100, "transfer", member=0),
+        fault(900, "slow_disk", member=1, ms=3_000, operation_ms=40),
         *(
             item
-            for turn in range(30)
+            for turn in range(8)
             for item in (
-                _auth(1_000 + 100 * turn, "grant", turn % 3, kind="readwrite"),
-                _auth(1_050 + 100 * turn, "revoke", turn % 3, writes=writes),
+                _auth(1_000 + 300 * turn, "grant", 0, kind="readwrite"),
+                _auth(1_150 + 300 * turn, "revoke", 0, writes=writes),
             )
         ),
-        end_ms=6_000,
+        end_ms=4_000,
     )
 
 

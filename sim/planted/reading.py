@@ -18,46 +18,52 @@ from core.requests.local_queries import is_local
 from core.requests.queries import Queries
 from core.requests.read_index import PendingReads
 from sim.environment.swapping import swapped
-from sim.histories.ops import Grant, Put, Range, TimeToLive
+from sim.histories.ops import Admin, Grant, Put, Range, TimeToLive
 from sim.plans.plan import Item
-from sim.planted.bug import Catalogue, ask, fault, script
-from sim.planted.ordering import unnoticed
+from sim.planted.bug import Catalogue, ask, fault, script, unaware_leader
 
 READING = Catalogue()
 
 TRUSTED_MS = 10_000
 
 
-def _read_meanwhile(*faults: Item) -> tuple[Item, ...]:
+def _read_meanwhile(until_ms: int, *faults: Item) -> tuple[Item, ...]:
     """Write and read on each member, with separate clients, while faults happen."""
     writes = (
         ask(at, Put("k", f"{at}.{member}"), client=member, member=member)
-        for at in range(900, 20_000, 60)
+        for at in range(900, until_ms, 100)
         for member in range(3)
     )
     reads = (
         ask(at + 7 * reader, Range("k"), client=3 + reader, member=reader % 3)
-        for at in range(900, 20_000, 60)
-        for reader in range(9)
+        for at in range(900, until_ms, 100)
+        for reader in range(6)
     )
     return (*writes, *reads, *faults)
 
 
-def _cut_off_leaders() -> tuple[Item, ...]:
-    """Cut off the leader repeatedly. It does not know at once that another one was elected."""
-    times = range(2_000, 19_000, 4_000)
-    return _read_meanwhile(*(fault(at, "isolate_leader", ms=2_800) for at in times))
+_READ_AT_THE_OLD_LEADER = script(
+    ask(700, Put("k", "old")),
+    ask(800, Range("k")),
+    *unaware_leader(1_000),
+    ask(1_300, Put("k", "new"), member=1),
+    ask(1_600, Range("k"), client=1),
+    # The old leader takes this revision for one of the future.
+    ask(1_700, Range("k", rev=3), client=2),
+    end_ms=4_000,
+)
 
 
 def _delays(mean_ms: int) -> tuple[Item, ...]:
     """Delay every message."""
     return _read_meanwhile(
+        3_000,
         *(
-            fault(1_000, "delay", **{"from": one, "to": other, "ms": 18_000, "mean_ms": mean_ms})
+            fault(1_000, "delay", **{"from": one, "to": other, "ms": 2_000, "mean_ms": mean_ms})
             for one in range(3)
             for other in range(3)
             if one != other
-        )
+        ),
     )
 
 
@@ -74,7 +80,7 @@ def _delays(mean_ms: int) -> tuple[Item, ...]:
     think_ms=10,
     timeout_ms=400,
     operations=500,
-    directed=script(*_cut_off_leaders(), clients=12, timeout_ms=400, end_ms=20_000),
+    directed=_READ_AT_THE_OLD_LEADER,
 )
 def leader_reads_alone() -> Generator[None]:
     """A leader answers reads without confirmation by a quorum."""
@@ -86,7 +92,7 @@ def leader_reads_alone() -> Generator[None]:
         else:
             ask_node(self, given)
 
-    with unnoticed(), swapped(Queries, "on_query", trusting):
+    with swapped(Queries, "on_query", trusting):
         yield
 
 
@@ -106,7 +112,7 @@ def leader_reads_alone() -> Generator[None]:
     timeout_ms=400,
     operations=1_000,
     mix=["register.get", "register.put"],
-    directed=script(*_cut_off_leaders(), clients=12, timeout_ms=400, end_ms=20_000),
+    directed=_READ_AT_THE_OLD_LEADER,
 )
 def leader_trusts_its_last_round() -> Generator[None]:
     """A leader trusts a quorum's confirmation of its last read for 10 s (etcd #20418)."""
@@ -125,7 +131,7 @@ def leader_trusts_its_last_round() -> Generator[None]:
             ask_node(self, given)
 
     asks = swapped(Queries, "on_query", trusting)
-    with unnoticed(), asks, swapped(Queries, "on_read_ready", confirmed):
+    with asks, swapped(Queries, "on_read_ready", confirmed):
         yield
 
 
@@ -134,7 +140,7 @@ def leader_trusts_its_last_round() -> Generator[None]:
     row=2,
     workload="register",
     members=3,
-    directed=script(*_delays(100), clients=12, end_ms=20_000),
+    directed=script(*_delays(100), clients=12),
 )
 def any_member_answers_reads() -> Generator[None]:
     """Every member answers linearizable reads from its own state."""
@@ -157,10 +163,13 @@ def any_member_answers_reads() -> Generator[None]:
     think_ms=10,
     directed=script(
         *_read_meanwhile(
-            *(fault(1_000, "slow_disk", member=m, ms=18_000, operation_ms=150) for m in range(3))
+            3_000,
+            *(
+                fault(1_000, "slow_disk", member=m, ms=2_000, operation_ms=50 + 150 * m)
+                for m in range(3)
+            ),
         ),
         clients=12,
-        end_ms=20_000,
     ),
 )
 def reads_do_not_wait_for_the_log() -> Generator[None]:
@@ -244,7 +253,12 @@ def reads_of_the_past_show_now() -> Generator[None]:
     "serializable",
     row=43,
     workload="register",
-    directed=script(ask(900, Put("k", "1")), ask(1_200, Range("k", serializable=True))),
+    directed=script(
+        ask(900, Put("k", "1")),
+        ask(1_200, Range("k", serializable=True)),
+        ask(1_300, Put("k", "2")),
+        ask(1_400, Range("k", serializable=True)),
+    ),
 )
 def serializable_header_is_ahead() -> Generator[None]:
     """The header of a serializable read has a revision that does not exist yet."""
@@ -257,7 +271,7 @@ def serializable_header_is_ahead() -> Generator[None]:
             return answer._replace(revision=answer.revision + 1)
         return answer
 
-    with swapped(local_queries, "read", ahead):
+    with swapped(queries, "read", ahead), swapped(local_queries, "read", ahead):
         yield
 
 
@@ -280,14 +294,14 @@ def serializable_reads_lag_behind_their_header() -> Generator[None]:
             query = query._replace(revision=max(1, state.revision - 1))
         return read(state, query, counts, header_revision)
 
-    with swapped(local_queries, "read", lagging):
+    with swapped(queries, "read", lagging), swapped(local_queries, "read", lagging):
         yield
 
 
 @READING.bug(
     "lease",
     workload="lease",
-    directed=script(ask(900, Grant(7, 60)), ask(1_200, TimeToLive(7))),
+    directed=script(ask(900, Grant(7, 60)), ask(1_200, TimeToLive(7)), ask(1_300, TimeToLive(8))),
 )
 def time_to_live_is_made_up() -> Generator[None]:
     """A query of a lease returns a granted TTL that is one second too long."""
@@ -333,4 +347,44 @@ def long_lists_go_on_at_the_head() -> Generator[None]:
         return next_slice(state, listing, counts)
 
     with swapped(long_reads, "next_slice", moving):
+        yield
+
+
+@READING.bug(
+    "linear",
+    row=40,
+    budget=4,
+    engine="raft",
+    workload="register",
+    members=5,
+    spares=3,
+    keys=1,
+    clients=12,
+    think_ms=40,
+    operations=500,
+    faults=["membership"],
+    directed=script(
+        ask(500, Put("k", "before")),
+        # A cluster counts as healthy once its members have been connected for five seconds.
+        ask(7_000, Admin("member_remove", 2)),
+        *(ask(7_000 + 20 * n, Put("k", str(n)), client=n % 2, member=n % 2) for n in range(300)),
+        *(ask(7_010 + 20 * n, Range("k"), client=2, member=2) for n in range(300)),
+        engine="raft",
+        end_ms=14_000,
+    ),
+)
+def removed_member_answers_reads() -> Generator[None]:
+    """A removed member answers linearizable reads from its own state."""
+    ask_node = Queries.on_query
+
+    def alone(self: Queries, given: QueryReceived) -> None:
+        if (
+            isinstance(given.query, CoreRange)
+            and self._node.config.member_id in self._node.state.removed
+        ):
+            self.answer(given)
+        else:
+            ask_node(self, given)
+
+    with swapped(Queries, "on_query", alone):
         yield

@@ -13,6 +13,7 @@ from random import Random
 from net.peers import backoff
 from net.raft.dispatch import Dispatcher
 from net.raft.follower import Follower
+from net.raft.leader import Leader
 from net.raft.log import RaftLog
 from net.raft.messages import AppendEntries, AppendEntriesResponse, Message
 from net.raft.progress import Progress
@@ -277,4 +278,26 @@ def raft_counts_acknowledgements_of_earlier_terms() -> Generator[None]:
         swapped(engines, "HEARTBEAT_MS", 100),
         swapped(Dispatcher, "take_as_leader", lenient),
     ):
+        yield
+
+
+@REPLICATING.bug(
+    "raft-safety",
+    workload="register",
+    directed=script(
+        *_writes(900, 2_000),
+        fault(1_200, "isolate_leader", ms=1_800),
+        clients=8,
+        timeout_ms=400,
+    ),
+)
+def one_member_is_a_majority() -> Generator[None]:
+    """A leader commits entries that only it has."""
+
+    def alone(self: Leader) -> None:
+        replica, log = self.replica, self.replica.log
+        if log.durable > replica.known_commit and log.term_at(log.durable) == replica.term:
+            replica.known_commit = log.durable
+
+    with swapped(Leader, "advance_commit", alone):
         yield

@@ -18,7 +18,8 @@ from core.watch.hub import WatchHub
 from sim.environment.swapping import swapped
 from sim.histories.ops import Delete, Put, Txn
 from sim.plans.plan import Item
-from sim.planted.bug import Catalogue, ask, fault, script, watch
+from sim.planted.bug import Catalogue, ask, script, watch
+from sim.planted.writing import LEADER_FALLS_AMID_WRITES
 from sim.workloads.kube import PREFIX
 
 TELLING = Catalogue()
@@ -91,19 +92,6 @@ def keys_may_be_put_twice() -> Generator[None]:
         yield
 
 
-def _leaders_fall() -> tuple[Item, ...]:
-    """Send writes to the leader and depose it repeatedly.
-
-    Some of them are committed nevertheless.
-    """
-    writes = (
-        ask(at + member, Put("k", f"{at}.{member}"), client=member, member=member)
-        for at in range(900, 16_000, 20)
-        for member in range(3)
-    )
-    return (*writes, *(fault(at, "depose", ms=300) for at in range(1_500, 15_000, 700)))
-
-
 @TELLING.bug(
     "durability",
     klass="durability/refused-but-applied",
@@ -115,7 +103,7 @@ def _leaders_fall() -> tuple[Item, ...]:
     clients=12,
     think_ms=10,
     operations=500,
-    directed=script(*_leaders_fall(), end_ms=16_000, link_ms=20),
+    directed=LEADER_FALLS_AMID_WRITES,
 )
 def unknown_outcomes_are_called_refusals() -> Generator[None]:
     """After a leader change, writes of unknown outcome fail as if they were not applied."""

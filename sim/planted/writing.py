@@ -32,10 +32,20 @@ from core.mvcc.state import State
 from core.requests.commands import Commands
 from sim.environment.swapping import swapped
 from sim.histories.ops import Compare as AskCompare, Delete, Put as AskPut, Range, Txn as AskTxn
-from sim.planted.bug import Catalogue, ask, fault, script
+from sim.planted.bug import Catalogue, ask, clog, fault, script, watch
 from sim.runs.small_limits import as_long_packs, without_usual_puts
 
 WRITING = Catalogue()
+
+LEADER_FALLS_AMID_WRITES = script(
+    *(ask(900 + 7 * n, AskPut("k", str(n)), client=n % 30, member=n % 3) for n in range(90)),
+    fault(1_300, "isolate_leader", ms=3_000),
+    clients=30,
+    link_ms=20,
+    timeout_ms=10_000,
+    end_ms=5_000,
+)
+"""The next leader commits some writes whose outcome their members could not learn."""
 
 
 @WRITING.bug(
@@ -77,6 +87,7 @@ def _holds(state: State, compare: Compare) -> bool:
     row=18,
     workload="register",
     directed=script(
+        watch(800, "k"),
         ask(900, AskPut("k", "1")),
         ask(1_000, Delete("k")),
         ask(1_100, AskPut("k", "2")),
@@ -198,7 +209,12 @@ def prev_kv_is_the_new_one() -> Generator[None]:
     row=3,
     workload="register",
     directed=script(
+        fault(100, "transfer", member=0),
         ask(900, AskPut("k", "first")),
+        # These two reach the log in the other order.
+        clog(1_000, 1, 0, 300),
+        ask(1_050, AskPut("k", "second"), member=1),
+        ask(1_100, AskPut("k", "third")),
         *(
             ask(2_000 + member, AskPut("k", f"lost by {member}"), client=member, member=member)
             for member in range(3)
@@ -235,13 +251,7 @@ def answers_before_commit() -> Generator[None]:
     workload="register",
     members=3,
     faults=["partition", "operations"],
-    directed=script(
-        *(ask(900 + 10 * n, AskPut("k", str(n)), client=n % 6, member=n % 3) for n in range(600)),
-        *(fault(at, "depose", ms=50) for at in range(1_200, 6_900, 400)),
-        clients=6,
-        link_ms=20,
-        end_ms=8_000,
-    ),
+    directed=LEADER_FALLS_AMID_WRITES,
     link_ms=20,
     nemesis_ms=300,
     clients=12,

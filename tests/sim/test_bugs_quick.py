@@ -1,6 +1,6 @@
-"""Every planted bug is found by its named check, within three times its budget.
+"""Every planted bug is found by its named check.
 
-This runs the same as `trine sim bugs --quick`, in at most a minute on two cores.
+`--full` runs the same as `trine sim bugs --directed`, and `--slow` as `trine sim bugs --quick`.
 """
 
 import os
@@ -8,12 +8,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from attrs import evolve
 
 from core.model.errors import Failure
 from net.native import twins
 from sim.batches.planted_gate import Hunt, hunts_of, row_of, run_gate, unexercised
 from sim.batches.runner import Worth
 from sim.batches.task import Found, Outcome
+from sim.batches.trial import plan_for
 from sim.check.guarantees import WORDS
 from sim.check.verdict import CHECKS
 from sim.environment.swapping import swapped
@@ -23,10 +25,30 @@ from sim.planted.classes import BY_HAND, unearned
 
 
 @pytest.mark.full
-def test_every_planted_bug_is_caught_by_its_named_check() -> None:
+@pytest.mark.parametrize("directed_only", [True, pytest.param(False, marks=pytest.mark.slow)])
+def test_every_planted_bug_is_caught_by_its_named_check(directed_only: bool) -> None:
     said: list[str] = []
-    worth = run_gate((), quick=True, jobs=len(os.sched_getaffinity(0)), say=said.append)
+    jobs = len(os.sched_getaffinity(0))
+    worth = run_gate((), quick=True, jobs=jobs, say=said.append, directed_only=directed_only)
     assert worth is Worth.CLEAN, "\n".join(said)
+
+
+def test_all_bugs_run_on_the_shipped_engine() -> None:
+    engines = {bug.options.get("engine", "raft") for bug in BUGS.values()}
+    assert engines == {"raft", "local"}
+
+
+def test_a_name_of_an_earlier_release_finds_its_bug() -> None:
+    assert BUGS["leader_reads_alone_by_raft"] is BUGS["leader_reads_alone"]
+    assert "acknowledged_before_synced" in BUGS
+    assert "revoke_keeps_keys_by_raft" not in BUGS
+
+
+def test_a_directed_plan_is_tried_again_with_the_same_items_and_another_seed(bug: Bug) -> None:
+    (hunt,) = hunts_of([bug], quick=True, directed_only=True)
+    first = plan_for(hunt.task(0))
+    hunt.take(Outcome(0, 1))
+    assert plan_for(hunt.task(0)) == evolve(first, seed=first.seed + 1)
 
 
 def test_every_check_has_a_bug_that_only_it_must_catch() -> None:
@@ -126,7 +148,7 @@ def test_a_caught_bug_has_a_row_that_says_how_fast(bug: Bug) -> None:
 
 def test_quick_is_one_start_and_whole_is_several(bug: Bug) -> None:
     assert [(h.start, h.limit, h.directed) for h in hunts_of([bug], quick=True)] == [
-        (1, 1, True),
+        (1, 8, True),
         (0, bug.budget * 3, False),
     ]
     assert len(hunts_of([bug], quick=False)) == 6

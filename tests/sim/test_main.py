@@ -129,8 +129,9 @@ def test_a_script_is_in_order_of_time() -> None:
     plan = script(ask(20, Put("b", "2")), ask(10, Put("a", "1")), members=1)()
     assert [item.time_ms - LEADER_MS for item in plan.items] == [10, 20]
     assert plan.options == Options(
-        members=1, clients=4, watchers=4, duration_ms=LEADER_MS + 3_000, snapshot_entries=0
-    )
+        members=1, engine="raft", clients=4, watchers=4, duration_ms=LEADER_MS + 3_000,
+        snapshot_entries=0,
+    )  # fmt: skip
     assert plan == Plan(1, plan.options, plan.items)
 
 
