@@ -8,34 +8,34 @@ from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
 
+from sim.planted.audit import AUDIT
 from sim.planted.bug import Bug
 from sim.planted.compacting import COMPACTING
 from sim.planted.converging import CONVERGING
+from sim.planted.durability import DURABILITY
 from sim.planted.electing import ELECTING
-from sim.planted.enduring import ENDURING
 from sim.planted.fields import FIELDS
 from sim.planted.forgetting import FORGETTING
 from sim.planted.identifying import IDENTIFYING
 from sim.planted.leasing import LEASING
-from sim.planted.living import LIVING
+from sim.planted.liveness import LIVENESS
 from sim.planted.native import NATIVE
 from sim.planted.parts import PARTS
 from sim.planted.permitting import PERMITTING
 from sim.planted.reading import READING
 from sim.planted.replicating import REPLICATING
+from sim.planted.responses import RESPONSES
 from sim.planted.rotting import ROTTING
 from sim.planted.sharing import SHARING
 from sim.planted.stalling import STALLING
-from sim.planted.telling import TELLING
-from sim.planted.unseen import UNSEEN
 from sim.planted.watching import WATCHING
 from sim.planted.writing import WRITING
 
 _GROUPS: Final = (
     READING, WRITING, NATIVE,
-    COMPACTING, WATCHING, LEASING, CONVERGING, ENDURING, LIVING,
-    ELECTING, REPLICATING, TELLING, FORGETTING, IDENTIFYING, FIELDS,
-    PERMITTING, SHARING, UNSEEN, PARTS, STALLING, ROTTING,
+    COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
+    ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
+    PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING,
 )  # fmt: skip
 
 _TWICE: Final = (

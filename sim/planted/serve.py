@@ -4,7 +4,7 @@ The command line after `--` is that of `trine`. This tests harnesses for real pr
 find the bug.
 
 Some bugs show only after a power loss. With them, a killed member loses its unsynced writes at its
-next start (see `sim.planted.losing`). `no_bug` has the same loss, but no bug.
+next start (see `sim.planted.power_loss`). `no_bug` has the same loss, but no bug.
 """
 
 import os
@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from sim.planted import BUGS, planted
-from sim.planted.losing import losing
+from sim.planted.power_loss import losing
 
 NO_BUG: Final = "no_bug"
 LOSES: Final = frozenset({"answers_before_sync", NO_BUG})

@@ -5,15 +5,15 @@ from attrs import evolve
 
 from core.requests.commands import Commands
 from sim.batches.trial import attempt, directed_plan
-from sim.planted.unseen import UNSEEN
+from sim.planted.audit import AUDIT
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", UNSEEN.bugs)
+@pytest.mark.parametrize("name", AUDIT.bugs)
 def test_a_bug_inside_a_member_is_the_first_verdict_and_its_plan_is_clean_without_it(
     name: str,
 ) -> None:
-    bug, plan = UNSEEN.bugs[name], directed_plan(name)
+    bug, plan = AUDIT.bugs[name], directed_plan(name)
     assert attempt(plan, tier=bug.tier).found[0].klass == bug.klass
     assert attempt(evolve(plan, options=evolve(plan.options, bug="")), tier=bug.tier).found == ()
 

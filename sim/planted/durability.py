@@ -28,7 +28,7 @@ from sim.histories.ops import Put, Range, Txn
 from sim.plans.plan import Item
 from sim.planted.bug import Catalogue, ask, fault, script
 
-ENDURING = Catalogue()
+DURABILITY = Catalogue()
 
 
 def _many_writes(*faults: Item) -> tuple[Item, ...]:
@@ -44,7 +44,7 @@ def _losses(*times_ms: int, survival: str = "none") -> tuple[Item, ...]:
     )
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "durability",
     row=4,
     tier=2,
@@ -80,7 +80,7 @@ def answers_before_sync() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "durability",
     row=34,
     tier=2,
@@ -113,7 +113,7 @@ def syncs_do_nothing() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "durability",
     row=35,
     tier=2,
@@ -141,7 +141,7 @@ def directories_are_not_synced() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "durability",
     row=36,
     tier=2,
@@ -179,7 +179,7 @@ def failed_sync_counts_as_done() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "raft-safety",
     tier=2,
     budget=5,
@@ -213,7 +213,7 @@ def finished_segments_are_not_synced() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "convergence",
     row=38,
     budget=10,
@@ -264,7 +264,7 @@ def full_disk_half_applies() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "liveness",
     budget=12,
     klass="liveness/no-space",
@@ -291,7 +291,7 @@ def one_full_disk_refuses_all_writes() -> Generator[None]:
         yield
 
 
-@ENDURING.bug(
+@DURABILITY.bug(
     "durability",
     budget=9,
     workload="bulk",

@@ -22,7 +22,7 @@ from sim.planted.bug import Catalogue, ask, script, watch
 from sim.planted.writing import LEADER_FALLS_AMID_WRITES
 from sim.workloads.kube import PREFIX
 
-TELLING = Catalogue()
+RESPONSES = Catalogue()
 
 
 def _informed() -> tuple[Item, ...]:
@@ -37,7 +37,7 @@ def _informed() -> tuple[Item, ...]:
     )
 
 
-@TELLING.bug(
+@RESPONSES.bug(
     "watch",
     klass="watch/informer-cache",
     budget=4,
@@ -55,7 +55,7 @@ def deletions_are_not_told() -> Generator[None]:
         yield
 
 
-@TELLING.bug(
+@RESPONSES.bug(
     "watch",
     klass="watch/unique",
     budget=4,
@@ -75,7 +75,7 @@ def events_are_told_twice() -> Generator[None]:
         yield
 
 
-@TELLING.bug(
+@RESPONSES.bug(
     "linear",
     klass="linear/misshapen-accepted",
     budget=6,
@@ -92,7 +92,7 @@ def keys_may_be_put_twice() -> Generator[None]:
         yield
 
 
-@TELLING.bug(
+@RESPONSES.bug(
     "durability",
     klass="durability/refused-but-applied",
     budget=8,

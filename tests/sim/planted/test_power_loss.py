@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from net.disk import RealDisk, RealFile
-from sim.planted.losing import losing
+from sim.planted.power_loss import losing
 
 
 @contextmanager

@@ -38,7 +38,7 @@ from sim.histories.ops import Admin, Compact, Delete, Grant, Json, Put, Range, T
 from sim.plans.plan import Plan
 from sim.planted.bug import Catalogue, Planter, ask, fault, script
 
-UNSEEN = Catalogue()
+AUDIT = Catalogue()
 
 _PUTS = tuple(ask(100 + 30 * n, Put("k", str(n))) for n in range(12))
 _FULL = 3_000
@@ -57,7 +57,7 @@ def _bug(
     """Add a bug whose random plans are short."""
     shape: dict[str, Json] = {"operations": 60, "duration_ms": 10_000, "members": 3, "mix": []}
     check = klass.partition("/")[0]
-    return UNSEEN.bug(
+    return AUDIT.bug(
         check,
         row=0,
         budget=budget,

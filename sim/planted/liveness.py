@@ -16,10 +16,10 @@ from sim.environment.swapping import swapped
 from sim.histories.ops import Put, Range
 from sim.planted.bug import Catalogue, ask, fault, script, watch
 
-LIVING = Catalogue()
+LIVENESS = Catalogue()
 
 
-@LIVING.bug(
+@LIVENESS.bug(
     "liveness",
     workload="register",
     members=3,
@@ -46,7 +46,7 @@ def reads_end_with_leadership() -> Generator[None]:
         yield
 
 
-@LIVING.bug(
+@LIVENESS.bug(
     "watch",
     workload="watch",
     directed=script(
@@ -73,7 +73,7 @@ def catching_up_never_ends() -> Generator[None]:
         yield
 
 
-@LIVING.bug(
+@LIVENESS.bug(
     "liveness",
     budget=0,
     directed=script(
