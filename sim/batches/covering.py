@@ -22,19 +22,23 @@ from sim.batches.pool import Pool, TimeLimits
 from sim.batches.progress import Progress
 from sim.batches.runner import Batch, Runner, Worth
 
-LEFT_OUT: Final = ("net/pb/", "net/retired/", "core/old_paths.py")
+LEFT_OUT: Final = ("net/pb/", "net/retired/", "core/old_")
 """Generated code, and what is kept for programs of earlier releases."""
 MAIN_PARTS: Final = ("core", "net/raft", "net/event_loop", "net/journal", "net/peers")
 """The parts that `--at-least` applies to."""
+_LOOP: Final = "net/event_loop/member_loop.py:MemberLoop"
 PATHS: Final[Mapping[str, tuple[str, ...]]] = {
+    "the inline sync": (f"{_LOOP}._sync continue_turn(", f"{_LOOP}._sync _synced_batch ="),
+    "early output": (f"{_LOOP}._sync self._send(", f"{_LOOP}._sync self._send_messages("),
     "real links": ("net/peers/mesh.py:Mesh.opened", "net/peers/mesh.py:Mesh.send"),
     "real SQLite": ("net/store/store.py:Store.write", "net/store/store.py:Store.vacuum_into"),
     "maintenance jobs": (
+        f"{_LOOP}._start_jobs self._start_job(",
         "net/etcd/maintenance.py:Maintenance._switch",
         "net/etcd/maintenance.py:Maintenance._saved",
     ),
 }
-"""Paths of production that a simulator can bypass unnoticed, each with functions on it."""
+"""Paths of production that a simulator can bypass unnoticed, each with places for `line_of`."""
 _TRACED: Final = TimeLimits(floor_s=120, first_s=480)
 
 
@@ -164,22 +168,30 @@ def parts_table(modules: Sequence[Module]) -> str:
 
 
 def paths_not_taken(modules: Sequence[Module]) -> dict[str, list[str]]:
-    """Return for each of `PATHS` its functions that never came to their last statement."""
+    """Return for each of `PATHS` its places that never ran."""
     missed = {module.path: module.missed for module in modules}
     return {
-        name: [place for place in places if last_line_of(place) in missed[place.split(":")[0]]]
+        name: [place for place in places if line_of(place) in missed[place.split(":")[0]]]
         for name, places in PATHS.items()
     }
 
 
-def last_line_of(place: str, root: Path = ROOT) -> int:
-    """Return where the last statement of "FILE:Class.function" begins. Raises KeyError."""
-    path, _, name = place.partition(":")
-    body = ast.parse((root / path).read_bytes()).body
+def line_of(place: str) -> int:
+    """Return the line of "FILE:Class.function TEXT": its last simple statement with that text.
+
+    Without a text it is the function's last statement. Raises KeyError or ValueError.
+    """
+    function, _, text = place.partition(" ")
+    path, _, name = function.partition(":")
+    body = ast.parse((ROOT / path).read_bytes()).body
     for word in name.split("."):
         named = {n.name: n for n in body if isinstance(n, ast.ClassDef | ast.FunctionDef)}
         body = named[word].body
-    return body[-1].lineno
+    if not text:
+        return body[-1].lineno
+    nodes = (node for each in body for node in ast.walk(each))
+    simple = (node for node in nodes if isinstance(node, ast.Expr | ast.Assign))
+    return max(node.lineno for node in simple if text in ast.unparse(node))
 
 
 def _part_of(module: Module) -> str:

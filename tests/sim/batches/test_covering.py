@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from coverage import Coverage
 
-from sim.batches.covering import PATHS, gap_lines, last_line_of, module_of, parts_table, percent_of
+from sim.batches.covering import PATHS, gap_lines, line_of, module_of, parts_table, percent_of
 from tests.sim.test_main import Told, trine_sim
 
 STEPS = """\
@@ -43,7 +43,7 @@ def test_lines_and_branches_that_never_ran_are_listed(tmp_path: Path) -> None:
 
 
 def test_the_functions_on_the_paths_of_production_exist() -> None:
-    assert all(last_line_of(place) for places in PATHS.values() for place in places)
+    assert all(line_of(place) for places in PATHS.values() for place in places)
 
 
 def test_a_measurement_of_other_code_is_refused(tmp_path: Path) -> None:
