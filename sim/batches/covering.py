@@ -22,7 +22,7 @@ from sim.batches.pool import Pool, TimeLimits
 from sim.batches.progress import Progress
 from sim.batches.runner import Batch, Runner, Worth
 
-LEFT_OUT: Final = ("net/pb/", "net/retired/", "core/old_")
+LEFT_OUT: Final = ("net/pb/", "net/retired/", "core/old_", "core/retired.py")
 """Generated code, and what is kept for programs of earlier releases."""
 MAIN_PARTS: Final = ("core", "net/raft", "net/event_loop", "net/journal", "net/peers")
 """The parts that `--at-least` applies to."""

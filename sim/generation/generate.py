@@ -16,8 +16,8 @@ weeks with the defaults.
 
 In tier 2, whose members have files, faults of the disk are more frequent, and include each kind.
 
-Without an option for it the engine is "perfect" or "local"; `sim.generation.variety` draws Raft
-and large stores for batches. With a Raft engine members (1 to 7), spare machines and membership
+Without an option for it the engine is "perfect" or "local"; batches and planted bugs always name
+one (`sim.generation.variety`). With a Raft engine members (1 to 7), spare machines and membership
 changes are drawn too, from streams of their own. One such plan in five also has the faults of an
 operator, who loses, exchanges and restores members' disks.
 """

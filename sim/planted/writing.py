@@ -87,7 +87,6 @@ def _holds(state: State, compare: Compare) -> bool:
     row=18,
     workload="register",
     directed=script(
-        watch(800, "k"),
         ask(900, AskPut("k", "1")),
         ask(1_000, Delete("k")),
         ask(1_100, AskPut("k", "2")),
@@ -166,7 +165,10 @@ def txn_reads_before_its_writes() -> Generator[None]:
     "linear",
     workload="register",
     directed=script(
-        ask(900, AskPut("k", "1")), ask(1_000, AskPut("k", "2")), ask(1_100, Range("k"))
+        watch(800, "k"),
+        ask(900, AskPut("k", "1")),
+        ask(1_000, AskPut("k", "2")),
+        ask(1_100, Range("k")),
     ),
 )
 def create_revision_moves() -> Generator[None]:
