@@ -1,6 +1,6 @@
 """What a member does when greetings cast doubt on its own data directory.
 
-    greeting -> `doubt_after`: a doubt for each other member -> `conduct_of`: how much it still does
+    greeting -> `doubt_after`: a doubt for each other member -> `conduct_of` -> `posture_of`
              -> `step_after`: whether it goes on in this directory
 
 A doubt holds the member back, and destroys nothing. It lasts until a later greeting with the same
@@ -10,6 +10,7 @@ left only for the successor that a committed entry names.
 
 from collections.abc import Set
 from enum import Enum, IntEnum, auto
+from typing import NamedTuple
 
 from core.cluster.incarnations import Claim, LocalView, Standing, Verdict, gives_way
 
@@ -46,6 +47,32 @@ class Conduct(Enum):
     def refuses_clients(self) -> bool:
         """Whether clients must use other members."""
         return self in (Conduct.STANDS_APART, Conduct.ABSTAINS)
+
+
+class Naming(Enum):
+    """How far a member has come with the log entry that names its directory, in this order."""
+
+    LACKS_ENTRY = auto()
+    """Its log ends before that entry: the votes there are those of its predecessor."""
+    REPLAYS = auto()
+    """It is empty, or has not applied that entry: its data is incomplete."""
+    UNNAMED = auto()
+    """It knows of no such entry, as a founder or a member with data of release 0.1.0."""
+    NAMED = auto()
+
+
+class Posture(NamedTuple):
+    """What a member does with its directory now. `posture_of` makes every change of it."""
+
+    conduct: Conduct = Conduct.ASKS
+    naming: Naming = Naming.UNNAMED
+    withholds: bool = False
+    """Whether its engine must neither campaign nor lead."""
+
+    @property
+    def refuses_clients(self) -> bool:
+        """Whether its data must not be shown: it is in doubt, or incomplete."""
+        return self.naming in (Naming.LACKS_ENTRY, Naming.REPLAYS) or self.conduct.refuses_clients
 
 
 class Step(Enum):
@@ -111,6 +138,18 @@ def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:
     ):
         return Conduct.STANDS_APART
     return Conduct.ASKS if asks else Conduct.SERVES
+
+
+def posture_of(conduct: Conduct, own: Claim, admitted_at: int) -> Posture:
+    """Return the posture. `admitted_at`: the entry that named it while it was empty, or 0."""
+    if own.last_index < admitted_at:
+        return Posture(conduct, Naming.LACKS_ENTRY, withholds=True)
+    if own.standing == Standing.EMPTY or own.applied_index < admitted_at:
+        naming = Naming.REPLAYS
+    else:
+        naming = Naming.NAMED if own.standing == Standing.SETTLED else Naming.UNNAMED
+    waits = own.is_sole_voter and conduct is not Conduct.SERVES
+    return Posture(conduct, naming, withholds=waits or conduct is Conduct.ABSTAINS)
 
 
 def must_ask(own: Claim, others: Set[int], answered: Set[int], unreached: Set[int]) -> bool:

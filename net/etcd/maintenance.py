@@ -135,6 +135,7 @@ class Maintenance:
         vfs: str | None = None,
         auth: AuthService | None = None,
         saving: Saving | None = None,
+        on_directory_change: Callable[[], None] = lambda: None,
         build: str = "",
         inbox: Inbox | None = None,
     ) -> None:
@@ -151,6 +152,8 @@ class Maintenance:
         self.doctor: Callable[[DoctorRequest], None] | None = None
         self._is_removed = False
         self.health = HealthService()
+        self.on_directory_change = on_directory_change
+        """For the peers: called when greetings change what this member may do with its data."""
         self.auth = auth or AuthService(
             driver.node, Credentials(driver.node, log), encoder.answer, log,
             bits=randbits, inbox=inbox,

@@ -9,19 +9,22 @@ once.
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from attrs import define, field, frozen
+from attrs import Factory, define, field, frozen
 
 from core.apply.agreement import Finding, Mark
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.cluster.conduct import (
     Conduct,
     Doubt,
+    Naming,
+    Posture,
     Step,
     conduct_of,
     doubt_after,
     is_answer,
     lapses,
     must_ask,
+    posture_of,
     restrained,
     step_after,
 )
@@ -42,6 +45,7 @@ from core.events.inputs import Greeted, StatesDiffer
 from core.management.commands import MANAGEMENT_KIND
 from core.model.codec import NEWEST_KIND
 from net.event_loop.driver import Driver
+from net.event_loop.driver_io import DriverInput
 from net.peers.consent import Consent
 from net.peers.hello import Contact, Hello
 from net.peers.known_members import KnownMembers
@@ -50,6 +54,7 @@ from net.raft.replicator import Withhold
 
 _SELF = 0
 """In place of a member id: the doubt that this member has found by itself."""
+_CALM = (Posture(Conduct.SERVES, Naming.NAMED), Posture(Conduct.SERVES, Naming.UNNAMED))
 
 
 @frozen
@@ -103,23 +108,22 @@ class Greeter:
     incarnation: Incarnation
     driver: Driver
     acquaintances: KnownMembers
-    give: Callable[[Greeted | StatesDiffer | Withhold], None] = field(default=lambda _: None)
-    """Passes an input to the driver for the next turn."""
+    inputs: list[DriverInput] = field(factory=list[DriverInput], kw_only=True)
+    """Inputs for the driver's next turn. The list is shared with the owner of the links."""
+    give: Callable[[Greeted | StatesDiffer | Withhold], None] = field(
+        default=Factory(lambda self: self.inputs.append, takes_self=True)
+    )
     when_forgotten: Callable[[Sequence[Contact]], None] = field(default=_nothing)
-    """Called once if this member must restart as `departure` says, with the members it knows."""
-    when_changed: Callable[[], None] = field(default=lambda: None, kw_only=True)
-    """Called when `refuses_clients` or `is_settled` has changed."""
+    """Called once, when `restart_contacts` is set."""
     stored_lineage: Callable[[], int] | None = field(default=None, kw_only=True)
     """Reads the lineage of the store in use."""
     consent: Consent | None = field(default=None, kw_only=True)
-    conduct: Conduct = field(default=Conduct.ASKS, init=False)
+    posture: Posture = field(default=Posture(), init=False)
     """As of the last `review`."""
-    is_replaying: bool = field(default=False, init=False)
-    """Whether it is empty, or has not yet applied the entry that admitted it."""
     disputes: dict[int, Dispute] = field(factory=dict[int, Dispute], init=False)
     departure: Departure | None = field(default=None, init=False)
-    is_settled: bool = field(default=False, init=False)
-    """Whether it has applied the entry that names its directory."""
+    restart_contacts: Sequence[Contact] | None = field(default=None, init=False)
+    """The members that it knows, once it must restart as `departure` says."""
     _doubts: dict[int, Doubt] = field(factory=dict[int, Doubt], init=False)
     _silent_since_ms: dict[int, int] = field(factory=dict[int, int], init=False)
     """For each member with a doubt or a dispute: about the time of its last greeting."""
@@ -129,8 +133,6 @@ class Greeter:
     _asks_until_ms: int | None = field(default=None, init=False)
     _claimed_indexes: dict[int, int] = field(factory=dict[int, int], init=False)
     _landmarks: Sequence[Landmark] = field(init=False)
-    _is_withheld: bool = field(default=False, init=False)
-    _is_forgotten: bool = field(default=False, init=False)
 
     def __attrs_post_init__(self) -> None:
         self._landmarks = self.acquaintances.record.landmarks
@@ -167,7 +169,17 @@ class Greeter:
     @property
     def refuses_clients(self) -> bool:
         """Whether this member's data must not be shown: it is in doubt, or incomplete."""
-        return self.is_replaying or self.conduct.refuses_clients
+        return self.posture.refuses_clients
+
+    @property
+    def conduct(self) -> Conduct:
+        """As of the last `review`."""
+        return self.posture.conduct
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether it has applied the entry that names its directory, as of the last `review`."""
+        return self.posture.naming is Naming.NAMED
 
     def claim(self, peer: int = 0) -> Claim:
         """Return what this member reports about its data directory to another member now."""
@@ -316,7 +328,7 @@ class Greeter:
     @property
     def is_calm(self) -> bool:
         """Whether `review` can change nothing before the next greeting or other evidence."""
-        return self.conduct is Conduct.SERVES and not (self._doubts or self.is_replaying)
+        return self.posture in _CALM and not self._doubts
 
     def review(self, now_ms: int | None = None) -> None:
         """Update the conduct before the driver's turn. Without `now_ms` no wait times out."""
@@ -350,8 +362,8 @@ class Greeter:
 
     def forgotten(self, contacts: Sequence[Contact]) -> None:
         """Report that this member must restart as `departure` says; `contacts`: whom it knows."""
-        if not self._is_forgotten:
-            self._is_forgotten = True
+        if self.restart_contacts is None:
+            self.restart_contacts = contacts
             self.when_forgotten(contacts)
 
     def _lapses(self, peer: int) -> bool:
@@ -363,24 +375,15 @@ class Greeter:
         return self.is_calm and not self.disputes and self._summary().is_current
 
     def _review(self) -> None:
-        node = self.driver.node
-        before = self.refuses_clients, self.is_settled
-        admitted_at, standing = self.acquaintances.record.admitted_at, self.standing
-        self.is_settled = standing is Standing.SETTLED
-        self.is_replaying = standing is Standing.EMPTY or node.state.applied_index < admitted_at
-        own = self._summary()
+        own, record = self._summary(), self.acquaintances.record
         if self._asks:
-            known = self._members() | self.acquaintances.record.foreign.keys()
-            others = known - node.state.removed - {self.member_id}
+            known = self._members() | record.foreign.keys()
+            others = known - self.driver.node.state.removed - {self.member_id}
             self._asks = must_ask(own, others, self._answered, self._unreached)
-        self.conduct = conduct_of(set(self._doubts.values()), own, asks=self._asks)
-        waits = own.is_sole_voter and self.conduct is not Conduct.SERVES
-        is_withheld = waits or self.conduct is Conduct.ABSTAINS or self._lacks_own_entry()
-        if is_withheld != self._is_withheld:
-            self._is_withheld = is_withheld
-            self.give(Withhold(is_withheld))
-        if before != (self.refuses_clients, self.is_settled):
-            self.when_changed()
+        conduct = conduct_of(set(self._doubts.values()), own, asks=self._asks)
+        before, self.posture = self.posture, posture_of(conduct, own, record.admitted_at)
+        if self.posture.withholds != before.withholds:
+            self.give(Withhold(self.posture.withholds))
 
     def _summary(self) -> Claim:
         """Return the part of `claim` that conduct depends on: this may run in each turn."""
@@ -389,6 +392,7 @@ class Greeter:
             self.incarnation.number,
             (),
             standing=self.standing,
+            last_index=self.driver.journal.last_index,
             has_leader=engine.role.leader != 0 and sum(engine.members.values()) > 1,
             applied_index=state.applied_index,
             term=engine.role.term,
@@ -510,11 +514,9 @@ class Greeter:
     def _members(self) -> set[int]:
         return {*self.driver.node.state.members, *self.driver.engine.members}
 
-    def _lacks_own_entry(self) -> bool:
-        """Whether its log ends before its admission: the votes there are its predecessor's."""
-        return self.driver.journal.last_index < self.acquaintances.record.admitted_at
-
     def is_sole_voter(self) -> bool:
         """Whether its log makes it the only voter, so that it could lead without others."""
         voters = [each for each, votes in self.driver.engine.members.items() if votes]
-        return voters == [self.member_id] and not self._lacks_own_entry()
+        # Before its admission, the votes in its log are those of its predecessor.
+        has_own_entry = self.driver.journal.last_index >= self.acquaintances.record.admitted_at
+        return voters == [self.member_id] and has_own_entry

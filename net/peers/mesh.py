@@ -169,6 +169,9 @@ class Mesh:
     greeter: Greeter | None = None
     """Sends this member's data directory and checks those of others; None accepts every
     directory."""
+    on_directory_change: Callable[[], None] = field(default=lambda: None, kw_only=True)
+    """Called when the greeter's `refuses_clients`, `is_settled` or `restart_contacts` changes."""
+    _reported: tuple[bool, bool, bool] = field(default=(False, False, False), init=False)
     _dirty: list[Codec] = field(factory=list[Codec], init=False)
     _arrivals: Arrivals = field(init=False)
     _peers: dict[int, _Peer] = field(factory=dict[int, _Peer], init=False)
@@ -195,6 +198,7 @@ class Mesh:
         self.dialler.start(wake)
         if self.greeter is not None:
             self.greeter.review()
+            self._report(self.greeter)
 
     def tick(self, now_ms: int) -> int | None:
         """Dial members whose attempt is due; return the time of the next call in ms."""
@@ -209,6 +213,7 @@ class Mesh:
             self._follow_roster()
             if greeter is not None:
                 greeter.keep_house(now_ms)
+                self._report(greeter)
                 self._judge_links(greeter)
                 self._send_state_hash(greeter)
                 self._warn_of_missing(greeter)
@@ -483,6 +488,7 @@ class Mesh:
 
     def _after_greeting(self, greeter: Greeter, hello: Hello) -> None:
         """Log the dispute that a greeting has shown, close outdated links, restart if needed."""
+        self._report(greeter)
         if (dispute := greeter.disputes.get(hello.sender)) is not None and not greeter.departure:
             self.log.warn_every(
                 LOST_QUORUM_LOG_MS,
@@ -497,6 +503,7 @@ class Mesh:
 
     def _review(self, greeter: Greeter) -> None:
         greeter.review(self._now_ms)
+        self._report(greeter)
         if greeter.conduct is Conduct.ABSTAINS:
             self._judge_links(greeter)
 
@@ -517,6 +524,13 @@ class Mesh:
         known |= {each: contact for each, contact in self.roster.contacts.items() if contact.urls}
         known.pop(self.me.member_id, None)
         greeter.forgotten(tuple(known.values()))
+        self._report(greeter)
+
+    def _report(self, greeter: Greeter) -> None:
+        now = greeter.refuses_clients, greeter.is_settled, greeter.restart_contacts is not None
+        if now != self._reported:
+            self._reported = now
+            self.on_directory_change()
 
     # State hashes.
 

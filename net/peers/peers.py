@@ -41,8 +41,9 @@ class MemberPeers:
     log: Logger
     when_contradicted: Callable[[], None] = lambda: None
     """Called when a quorum has committed something else than this member."""
+    _inputs: list[DriverInput] = field(factory=list[DriverInput], kw_only=True, alias="inputs")
+    """Inputs for the driver, in order. The greeter appends to this list too."""
     snapshots: Snapshots = field(init=False)
-    _inputs: list[DriverInput] = field(factory=list[DriverInput], init=False)
     _due_ms: int | None = field(default=None, init=False)
     _is_closed: bool = field(default=False, init=False)
 
@@ -72,7 +73,8 @@ class MemberPeers:
         self._due_ms = due_ms
         if self.snapshots.driver.engine.refused_frames != self.metrics.peer_frames_refused_total:
             self._tell_refused()
-        taken, self._inputs = self._inputs, []
+        taken = self._inputs[:]
+        self._inputs.clear()
         return taken
 
     def send(self, messages: Sequence[PeerMessage]) -> None:

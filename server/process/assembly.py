@@ -32,6 +32,7 @@ from net.transport.reactor import Reactor
 from net.transport.sockets import Sockets
 from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
+from server.process.departures import Departures
 from server.process.identity import member_id
 from server.process.platform import Platform
 from server.process.recover import Opened
@@ -51,6 +52,7 @@ class Assembled(NamedTuple):
     handle: MemberHandle
     endpoint: HttpEndpoint
     reactor: Reactor
+    departures: Departures | None
 
 
 def assemble(
@@ -64,7 +66,12 @@ def assemble(
     """Create the parts of a member, and start its threads and its peers. Raises TlsConfigError."""
     driver, identity, metrics = opened.driver, opened.identity, opened.driver.metrics
     encoder = Encoder(cluster_id=identity.cluster_id, member_id=identity.member_id)
-    maintenance = _maintenance(config, driver, encoder, log, platform, boundary)
+
+    def follow_greeter() -> None:
+        if departures is not None:
+            departures.follow()
+
+    maintenance = _maintenance(config, driver, encoder, log, platform, boundary, follow_greeter)
     services = _services(config, metrics, maintenance, log, platform, boundary)
     handle = MemberHandle(services, maintenance, metrics, sockets.wake)
     endpoint = HttpEndpoint(
@@ -98,9 +105,19 @@ def assemble(
         now_ms=platform.now_ms, date=platform.date, boundary=boundary,
     )  # fmt: skip
     endpoint.reactor = reactor
+    departures = _departures(config, opened, handle, reactor, log)
     if peers is not None:
         peers.start(sockets.wake, port.dirty)
-    return Assembled(loop, handle, endpoint, reactor)
+    return Assembled(loop, handle, endpoint, reactor, departures)
+
+
+def _departures(
+    config: Config, opened: Opened, handle: MemberHandle, reactor: Reactor, log: Logger
+) -> Departures | None:
+    if opened.greeter is None:
+        return None
+    stop, is_new = partial(reactor.stop, 0), config.successor is not None
+    return Departures(opened.greeter, handle, stop, log, is_on_new_files=is_new)
 
 
 def _services(
@@ -150,6 +167,7 @@ def _maintenance(
     log: Logger,
     platform: Platform,
     boundary: Boundary,
+    on_directory_change: Callable[[], None],
 ) -> Maintenance:
     where, settings = platform.directory(config), config.authentication
     inbox = Inbox()
@@ -191,6 +209,7 @@ def _maintenance(
         directory=where.data,
         vfs=where.vfs,
         auth=auth,
+        on_directory_change=on_directory_change,
         build=TRINE_BUILD,
         inbox=inbox,
     )

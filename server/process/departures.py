@@ -82,24 +82,25 @@ class Departures:
         self._log = log
         self._is_on_new_files = is_on_new_files
         self._is_ending = False
-        greeter.when_forgotten = self._departs
-        greeter.when_changed = self._changed
-        self._changed()
+        self.follow()
 
     def end(self) -> None:
         """End the process after this run. A needed restart is detected again at the next start."""
         self._is_ending = True
         self.restart = None
 
-    def _changed(self) -> None:
+    def follow(self) -> None:
+        """Refuse or serve clients, and begin a restart, as the greeter says now."""
         greeter = self._greeter
-        refuses = greeter.refuses_clients or self._is_on_new_files
+        refuses = greeter.refuses_clients or self._is_on_new_files or self.restart is not None
         # Clients know this error, and try another member.
         self._port.refuse_clients(NO_LEADER if refuses else None)
         if self._is_on_new_files and greeter.is_settled:
             self._restart_with(whole)
+        if greeter.restart_contacts is not None and self.restart is None:
+            self._depart(greeter.restart_contacts)
 
-    def _departs(self, contacts: Sequence[Contact]) -> None:
+    def _depart(self, contacts: Sequence[Contact]) -> None:
         greeter, departure = self._greeter, self._greeter.departure
         assert departure is not None, "INV-DATA-KEPT"
         members = tuple(KnownMember(each.id, each.name, each.urls) for each in contacts)

@@ -22,13 +22,12 @@ from net.store.encrypted_disk import EncryptedDisk
 from net.store.errors import StoreError
 from net.transport.boundary import Boundary
 from net.transport.listen import ListenError
-from net.transport.reactor import Reactor
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
 from server.process.assembly import REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES, assemble
 from server.process.compactor import Compactor
 from server.process.damaged_start import DamagedStarts
-from server.process.departures import Departures, Restart, next_start
+from server.process.departures import Restart, next_start
 from server.process.disk_space import has_room
 from server.process.member_view import ControlServices
 from server.process.monitor import Monitor
@@ -116,9 +115,10 @@ async def _run(
     except BaseException:
         sockets.close()
         raise
-    loop, port, endpoint, reactor = assemble(config, opened, sockets, log, ground, boundary)
+    loop, port, endpoint, reactor, departures = assemble(
+        config, opened, sockets, log, ground, boundary
+    )
     port.when_removed(lambda: reactor.stop(REMOVED_MS))
-    departures = _departures(config, opened, port, reactor, log)
     attendance = ControlServices(opened, port, config, log, ground, wake=reactor.wake)
     endpoint.control = attendance.control
     code = EXIT_FAILED
@@ -149,15 +149,6 @@ async def _run(
         code = _close(opened, port, log)
     restart = None if departures is None else departures.restart
     return restart if restart is not None and code == EXIT_OK else code
-
-
-def _departures(
-    config: Config, opened: Opened, port: MemberHandle, reactor: Reactor, log: Logger
-) -> Departures | None:
-    if opened.greeter is None:
-        return None
-    stop, is_new = partial(reactor.stop, 0), config.successor is not None
-    return Departures(opened.greeter, port, stop, log, is_on_new_files=is_new)
 
 
 def _start_upkeep(

@@ -262,11 +262,10 @@ def peers_over(
     me = Self(identity.cluster_id, identity.member_id, bits(64), config.peer_pinned)
     first = first_contacts(config, restored_for(opened.driver.store))
     roster = LogRoster(opened.driver, first)
-    mesh = Mesh(me, roster, dialler, log, bits, clock_us, opened.greeter)
-    peers = MemberPeers(mesh, opened.driver.metrics, log)
-    if opened.greeter is not None:
-        opened.greeter.give = peers.give
-        peers.when_contradicted = mesh.contradicted
+    greeter, changed = opened.greeter, maintenance.on_directory_change
+    mesh = Mesh(me, roster, dialler, log, bits, clock_us, greeter, on_directory_change=changed)
+    inputs = [] if greeter is None else greeter.inputs
+    peers = MemberPeers(mesh, opened.driver.metrics, log, mesh.contradicted, inputs=inputs)
     peers.snapshots = Snapshots(
         mesh,
         opened.driver,
@@ -278,7 +277,7 @@ def peers_over(
             identity.cluster_id,
             identity.member_id,
             load_received,
-            0 if opened.greeter is None else opened.greeter.incarnation.number,
+            0 if greeter is None else greeter.incarnation.number,
         ),
         log,
         peers.give,

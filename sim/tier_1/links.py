@@ -36,9 +36,18 @@ class Links1:
         arrivals: Arrivals,
         bits: Callable[[int], int],
         wake: Callable[[], None],
+        on_directory_change: Callable[[], None] = lambda: None,
     ) -> None:
         me, dialler = Self(CLUSTER_ID, number + 1, bits(64)), WireDialler(wires, number, self._open)
-        self.mesh = Mesh(me, roster, dialler, SILENT, bits, greeter=greeter)
+        self.mesh = Mesh(
+            me,
+            roster,
+            dialler,
+            SILENT,
+            bits,
+            greeter=greeter,
+            on_directory_change=on_directory_change,
+        )
         self.due_ms = 0
         """When `receive` must be called at the latest."""
         self._wake = wake

@@ -196,16 +196,12 @@ class Member:
         if dead:
             self.driver.buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=0)
         if options.is_raft:
-            self.greeter = greeter_of(self.id, disk.papers, disk.log, self.driver)
-            self.greeter.give = self.give
-            self.greeter.when_forgotten = partial(self._begin_again, self.life)
+            self.greeter = greeter_of(self.id, disk.papers, disk.log, self.driver, self.give)
         self.driver.proposals.verify = True
         self._services = Services(
             self.driver.metrics, NoAdministration(),
             txn_ops_max=128, watch_jitter_ms_max=0, inbox=self._inbox,
         )  # fmt: skip
-        if options.is_raft:
-            self.greeter.when_changed = self._follow_greeter
         self._credentials = Credentials(node, SILENT, has_certificates=True)
         self._observe(node)
         self.driver.apply_committed()
@@ -231,6 +227,7 @@ class Member:
             arrivals=_Arrivals(self),
             bits=self.world.chance(f"mesh/{self.number}").getrandbits,
             wake=self.rouse,
+            on_directory_change=self._follow_greeter,
         )
 
     def crash(self, survival: Survival, how: str) -> None:
@@ -258,6 +255,8 @@ class Member:
         self._services.refuse_clients(NO_LEADER if self.greeter.refuses_clients else None)
         if self.greeter.refuses_clients:
             self._end_streams(NO_LEADER.text)
+        if self.greeter.restart_contacts is not None:
+            self._begin_again(self.life, self.greeter.restart_contacts)
 
     def _begin_again(self, life: int, told_by: Sequence[Contact]) -> None:
         """Delete the data directory, which no longer counts, and join the cluster again."""

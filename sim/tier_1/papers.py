@@ -11,6 +11,7 @@ from attrs import define, field
 
 from core.cluster.incarnations import LastSeen, kept_lives
 from net.event_loop.driver import Driver
+from net.event_loop.driver_io import DriverInput
 from net.event_loop.founding import FIRST_TERM
 from net.peers.consent import Consent
 from net.peers.greeter import Greeter, Incarnation
@@ -54,9 +55,18 @@ class Papers(KnownMembers):
         return True
 
 
-def greeter_of(member_id: int, papers: Papers, log: LogImage, driver: Driver) -> Greeter:
-    """Return the object that checks other members during the life that begins."""
+def greeter_of(
+    member_id: int,
+    papers: Papers,
+    log: LogImage,
+    driver: Driver,
+    give: Callable[[DriverInput], None] = lambda _: None,
+) -> Greeter:
+    """Return the object that checks other members during the life that begins.
+
+    `give` passes an input to the driver.
+    """
     is_young = bool(log.entries) and log.entries[-1].term == FIRST_TERM
     founded = log.last_index if is_young else 0
     mine = Incarnation(papers.number, papers.lives, founding_index=founded)
-    return Greeter(member_id, mine, driver, papers, consent=papers.consent)
+    return Greeter(member_id, mine, driver, papers, give, consent=papers.consent)

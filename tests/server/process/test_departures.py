@@ -21,7 +21,7 @@ from server.process.recover import Opened
 def test_a_member_that_is_told_to_stop_does_not_restart(
     events: list[str], restarts: bool, stops: int
 ) -> None:
-    greeter = SimpleNamespace(refuses_clients=True, is_settled=False)
+    greeter = SimpleNamespace(refuses_clients=True, is_settled=False, restart_contacts=None)
     port = cast(
         MemberHandle, SimpleNamespace(refuse_clients=lambda _: None, hand_over=lambda _: None)
     )
@@ -35,5 +35,5 @@ def test_a_member_that_is_told_to_stop_does_not_restart(
             running.stop(5_000)
         else:
             greeter.is_settled = True
-            greeter.when_changed()
+            departures.follow()
     assert (departures.restart is not None, len(stopped)) == (restarts, stops)
