@@ -150,10 +150,11 @@ class KvRequests(Keys):
 
     def enum(self, name: str, count: int) -> int:
         """Return a value of an enum with `count` values; seldom one that it does not have."""
-        known = self.vary(name, *range(count))
+        known: int = self.vary(name, *range(count))
         if self.odds(0.95):
             return known
-        return self.pick(-1, count, 255, 2**31 - 1, *(known + each for each in _BEYOND[:3]))
+        unknown = -1, count, 255, 2**31 - 1, *(known + each for each in _BEYOND[:3])
+        return unknown[self.between(0, len(unknown) - 1)]
 
     def _seldom_beyond(self, number: int) -> int:
         return number + self.pick(*_BEYOND) if self.odds(0.03) else number

@@ -43,7 +43,8 @@ NO_LEADER = "etcdserver: no leader"
 class _Stream:
     spec: WatchSpec
     sink: Callable[[Seen], None]
-    next_rev: int
+    member: int
+    next_rev: int = 0
     is_open: bool = True
     stalled_until_us: int = 0
 
@@ -60,6 +61,8 @@ class SingleCopy:
     log: list[Logged] = field(factory=list[Logged])
     asked: list[tuple[int, Op]] = field(factory=list[tuple[int, Op]])
     progress_asked: int = 0
+    revisions: list[tuple[int, int]] = field(factory=list[tuple[int, int]])
+    """Times in µs, each with the revision after a command."""
     _streams: list[_Stream] = field(factory=list[_Stream])
     _ends_us: dict[int, int] = field(factory=dict[int, int])
 
@@ -87,7 +90,7 @@ class SingleCopy:
         self, member: int, spec: WatchSpec, sink: Callable[[Seen], None]
     ) -> Callable[[], None]:
         """Open a stream; what closes it is a `Stream`."""
-        stream = _Stream(spec, sink, 0)
+        stream = _Stream(spec, sink, member)
 
         def begin() -> None:
             if not stream.is_open:
@@ -155,6 +158,7 @@ class SingleCopy:
         return result
 
     def _file(self, what: Op | Expire, call: int | None) -> None:
+        self.revisions.append((self.world.now_us, self.model.rev))
         self.log.append(Logged(len(self.log) + 1, 0, 1, call, what, self.model.rev))
 
     def _hold(self, lease: int, ttl_s: int) -> None:
@@ -181,12 +185,12 @@ class SingleCopy:
         while stream.is_open and stream.next_rev <= self.model.rev:
             rev = stream.next_rev
             stream.next_rev += 1
-            events = tuple(self._events(stream.spec, rev))
+            events = tuple(self._events(stream, rev))
             if events:
                 self._see(stream, Seen(0, "events", self.model.rev, events))
 
-    def _events(self, spec: WatchSpec, rev: int) -> list[Event]:
-        events: list[Event] = []
+    def _events(self, stream: _Stream, rev: int) -> list[Event]:
+        spec, events = stream.spec, list[Event]()
         for kv in self.model.changes[rev]:
             kind = "put" if kv.version else "delete"
             if shape.covers(spec.key, spec.end, kv.key) and f"no{kind}" not in spec.filters:
