@@ -164,6 +164,7 @@ class MaintenanceFuzzer(Fuzzer):
                         await self._pass(10)
                     if not isinstance(results[0], Failed | Unknown):
                         break
+                    self._start()  # It may have been shutting down.
                     await self._pass(500)
                 else:
                     raise AssertionError(f"without faults m{member} never performs {op}")
@@ -211,6 +212,10 @@ class MaintenanceFuzzer(Fuzzer):
                     yield f"{name} holds the deleted file {path} open"
             if driver.store.meta.revision < driver.node.state.revision:
                 yield f"{name} does not write its store"
+            if driver.space.is_full:
+                yield f"{name} takes its disk for full"
+            if driver.metrics.encryption_keys_needed > 1:
+                yield f"{name} needs an old key"
             if driver.metrics.damaged_files:
                 yield f"{name} does not repair its files"
 
