@@ -61,3 +61,32 @@ def test_a_pack_that_puts_and_deletes_beyond_the_quota_raises_the_alarm():
     pack = [Proposed(ProposalId(0, 1), each) for each in (Put(b"k"), DeleteRange(b"k"))]
     alarm = node.step(inputs.Committed(1, 1, pack))[-1]
     assert alarm.command == AlarmSet(CONFIG.member_id, AlarmKind.NOSPACE, raised=True)
+
+
+def proposed_alarms(node):
+    effects = node.step(inputs.CommandReceived("client", Put(b"k"), 10))
+    return [each.sequence for each in effects if isinstance(each, Propose)]
+
+
+@pytest.mark.parametrize(
+    "ending", [inputs.Lost([1]), inputs.Refused([1], False), inputs.Ticked(7_000)]
+)
+def test_an_alarm_is_proposed_again_only_after_its_own_proposal_has_ended(ending):
+    node = Node(State(), evolve(CONFIG, quota_bytes=1, request_timeout_ms=7_000))
+    assert proposed_alarms(node) == [1]
+    node.step(inputs.Ticked(0))
+    node.step(inputs.Lost([99]))
+    assert proposed_alarms(node) == []
+    assert (node.step(ending), node.failed, node.proposals_waiting) == ([], [], 0)
+    assert proposed_alarms(node) == [2]
+
+
+def test_an_expiry_outlasts_the_request_timeout_and_ends_with_the_term():
+    node = Node(State(), evolve(CONFIG, request_timeout_ms=2_000))
+    node.step(inputs.Elected(1))
+    commit(node, LeaseGrant(5, 2))
+    next_expiry(node)
+    later = [each for _ in range(5) for each in node.step(inputs.Ticked(node.now_ms + 1_000))]
+    assert (later, node.proposals_waiting) == ([], 1)
+    node.step(inputs.Deposed(2))
+    assert (node.proposals_waiting, node.proposals.own_count) == (0, 0)
