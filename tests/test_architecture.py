@@ -5,6 +5,7 @@ import re
 import sys
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
+from itertools import repeat
 from pathlib import Path
 from typing import TypeVar
 
@@ -119,6 +120,17 @@ ITS_WHOLE = {
 IMPORT_SYSTEM = ("core/old_paths.py", "core/old_imports.py")
 """The files of the core that may touch more: they speak of modules that are no longer there."""
 
+CONSTRUCTORS = ("__init__", "__attrs_post_init__")
+LATE_CALLBACKS = {
+    ("net/http2/outbound.py", "_wake"): "a closed connection drops it, to break a reference cycle",
+    ("net/http2/outbound.py", "_released"): "the same",
+    ("net/store/connection.py", "authorizer"): "apsw's connection takes it in no other way",
+    ("net/peers/dial.py", "_wake"): "releases 0.1.0 and 0.1.1 pass it to `Dialler.start`",
+    ("server/trust/trust_store.py", "_state"): "TLS needs the store before any data is loaded",
+    ("net/transport/http1.py", "_then"): "a pending answer is a future: its reader comes later",
+}
+"""The attributes with a function that may be assigned after construction, and why."""
+
 LINES_MAX = 800
 FUNCTION_LINES_MAX = 60
 NAMES_OF_NOTHING = {"utils", "helpers", "manager", "base", "common", "misc"}
@@ -202,6 +214,36 @@ def test_no_module_has_mutable_state() -> None:
     assert not [place for place in places if not place.startswith("net/faultpoint.py:")]
 
 
+def test_no_callback_is_assigned_after_construction() -> None:
+    """A constructor gets all that its object calls: a forgotten assignment would go unnoticed."""
+    live = [
+        source
+        for floor in ("core", "net", "server")
+        for source in sources(floor)
+        if source.path != IMPORT_SYSTEM and not source.folder.endswith("retired")
+    ]
+    own = {source.path: set(callback_names(source.tree)) for source in live}
+    public = {name for names in own.values() for name in names if not name.startswith("_")}
+    late = {(s.path, name) for s in live for name in late_callbacks(s.tree, public | own[s.path])}
+    assert late == set(LATE_CALLBACKS)
+
+
+def test_each_way_to_assign_a_callback_late_is_noticed() -> None:
+    tree = ast.parse(
+        "class Part:\n"
+        "    field: Callable[[], None]\n"
+        "    def __init__(self, given: Callable[[], None], other):\n"
+        "        self.kept, self.count = given, 0\n"
+        "        other.field = self.start\n"
+        "    def start(self, wake: Callable[[], None]):\n"
+        "        self.kept, self.count = partial(wake), 1\n"
+        "        self.passed = wake\n"
+        "        self.made = lambda: None\n"
+    )
+    late = late_callbacks(tree, set(callback_names(tree)))
+    assert sorted(late) == ["field", "kept", "made", "passed"]
+
+
 def test_core_and_net_never_print() -> None:
     assert "print" not in called("core") | called("net")
 
@@ -268,6 +310,49 @@ def nodes(kind: type[N], floor: str | None = None) -> Iterator[tuple[str, N]]:
         for node in source.nodes:
             if isinstance(node, kind):
                 yield f"{source.path}:{node.lineno}", node
+
+
+def is_callable(annotation: ast.expr | None) -> bool:
+    """Whether an annotation is that of one function, or of None instead."""
+    return annotation is not None and ast.unparse(annotation).strip("'").startswith("Callable[")
+
+
+def may_be_function(value: ast.expr) -> bool:
+    """Whether an expression is of a kind that names or makes a function."""
+    if isinstance(value, ast.IfExp):
+        return may_be_function(value.body) or may_be_function(value.orelse)
+    is_partial = isinstance(value, ast.Call) and ast.unparse(value.func) == "partial"
+    return is_partial or isinstance(value, ast.Name | ast.Attribute | ast.Lambda)
+
+
+def attributes_set(tree: ast.Module) -> Iterator[tuple[str, bool, bool]]:
+    """Yield each assigned attribute, whether its constructor sets it, and whether to a function."""
+    for function in ast.walk(tree):
+        if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            continue
+        parameters = (*function.args.args, *function.args.kwonlyargs)
+        functions = {each.arg for each in parameters if is_callable(each.annotation)}
+        for node in ast.walk(function):
+            for target in node.targets if isinstance(node, ast.Assign) else ():
+                values = getattr(node.value, "elts", None) or repeat(node.value)
+                for each, value in zip(getattr(target, "elts", [target]), values, strict=False):
+                    if isinstance(each, ast.Attribute) and may_be_function(value):
+                        is_own = function.name in CONSTRUCTORS and ast.unparse(each.value) == "self"
+                        is_named = getattr(value, "id", "") in functions
+                        yield each.attr, is_own, is_named or isinstance(value, ast.Lambda)
+
+
+def callback_names(tree: ast.Module) -> Iterator[str]:
+    """Yield the attributes that hold a function: by their annotation, or by what they are given."""
+    yield from (name for name, _, is_function in attributes_set(tree) if is_function)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.AnnAssign) and is_callable(node.annotation):
+            yield ast.unparse(node.target).removeprefix("self.")
+
+
+def late_callbacks(tree: ast.Module, names: set[str]) -> Iterator[str]:
+    """Yield the attributes among `names` that are assigned outside their own constructor."""
+    return (name for name, is_own, _ in attributes_set(tree) if name in names and not is_own)
 
 
 def length(node: ast.stmt) -> int:

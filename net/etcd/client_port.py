@@ -123,10 +123,10 @@ class ClientPort:
         self._metrics.connections_total += 1
         pages = self._pages(peer)
         settings = self._settings if pages is None else self._secure_settings
+        services = self._services
         connection = Connection(
-            self._services.methods, self._services, settings, now_ms, self.dirty, pages
+            services.methods, services, settings, now_ms, self.dirty, pages, take_requests
         )
-        connection.shortcut = take_requests
         user = peer.common_name if self._has_user_certificates else None
         connection.owner = Client(peer.address, user)
         self._unread.follow(connection)

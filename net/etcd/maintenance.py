@@ -138,6 +138,8 @@ class Maintenance:
         on_directory_change: Callable[[], None] = lambda: None,
         build: str = "",
         inbox: Inbox | None = None,
+        on_removed: Callable[[], None] = lambda: None,
+        doctor: Callable[[DoctorRequest], None] | None = None,
     ) -> None:
         """`saving` writes snapshots; by default in a process, under another VFS in a job."""
         self.inbox = inbox = inbox or Inbox()
@@ -147,9 +149,9 @@ class Maintenance:
         """Whether a snapshot from another member is about to replace the store."""
         self._driver = driver
         self.leadership = Leadership(driver, inbox)
-        self.on_removed: Callable[[], None] = lambda: None
+        self.on_removed = on_removed
         """Called once when this member was removed from the cluster; it ends the member."""
-        self.doctor: Callable[[DoctorRequest], None] | None = None
+        self.doctor = doctor
         self._is_removed = False
         self.health = HealthService()
         self.on_directory_change = on_directory_change

@@ -9,7 +9,7 @@ from core.events.inputs import CommandReceived, Input, QueryReceived
 from core.model.errors import Failure
 from core.model.operations import Barrier, Command
 from net.etcd.calls import Call, Hidden
-from net.etcd.maintenance import DoctorRequest, Maintenance
+from net.etcd.maintenance import Maintenance
 from net.etcd.services import Services
 from net.event_loop.driver_io import Job
 from net.observe.metrics import Metrics
@@ -101,11 +101,3 @@ class MemberHandle:
     def repair_store(self) -> None:
         """Replace a damaged store at once. Call it after the loop is closed, before the files."""
         self._maintenance.repair_store()
-
-    def when_removed(self, then: Callable[[], None]) -> None:
-        """Set the callback that ends this member after its removal from the cluster."""
-        self._maintenance.on_removed = then
-
-    def serve_doctor(self, begin: Callable[[DoctorRequest], None]) -> None:
-        """Set what answers the service Doctor."""
-        self._maintenance.doctor = begin

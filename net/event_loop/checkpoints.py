@@ -24,7 +24,7 @@ class Checkpoints:
         """Whether store writes must wait until the checkpoint has ended."""
 
     def is_owed(self, logged_bytes: int) -> bool:
-        """Take how much the journal has written in all; return whether that needs a checkpoint."""
+        """Whether the journal, with `logged_bytes` written in all, has grown enough for one."""
         self._logged_bytes = logged_bytes
         return not self._is_under_way and self._is_log_long()
 

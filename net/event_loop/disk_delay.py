@@ -1,7 +1,7 @@
 """Decides whether this member's disk keeps up, from the age of the writes that are not durable yet.
 
-Age alone does not make a member step aside: if it is alone, or all disks are slow, no other member
-does better. It steps aside once a majority without it has long had what it still waits for.
+A late write alone does not make a member stand aside: if it is alone, or all disks are slow, no
+other member does better. It stands aside if a majority without it finished that write long before.
 
     from                     to           when
     any                      LEFT_BEHIND  a write is late, and the others were much quicker with it
@@ -28,13 +28,14 @@ SLOWER_TIMES = 3
 """How many times longer than the others this member must take. On equal disks a write takes one to
 two syncs, as it may have to wait for the one under way."""
 LOOKS_MIN = 4
-"""A write becomes late over at least so many looks: a paused process proves nothing of its disk."""
+"""A write is late only after so many ticks: a paused process must not look like a slow disk."""
 WRITES_MAX = 256
+"""Limit of the open writes whose age is tracked."""
 
 
 @define
 class _Write:
-    """The newest batch at one look."""
+    """The batch that was the newest at one tick."""
 
     batch: int
     index: int
@@ -60,7 +61,7 @@ class DiskDelay:
         self._writes: deque[_Write] = deque()
         self._looked_ms = 0
         self._clock_ms = 0
-        """A clock that stops while the process is paused; the other times are its own."""
+        """A clock that stops while the process is paused. All other times here are on it."""
         self._behind_ms = -self._election_ms
         """When a write was last left behind."""
         self._slow_until_ms = 0
@@ -102,8 +103,8 @@ class DiskDelay:
                 self._behind_ms = clock_ms
                 return DiskState.LEFT_BEHIND
             # A candidate on an equally slow disk needs this long for its votes: do not disturb it.
-            patience_ms = min(waited_ms, self._request_ms)
-            self._slow_until_ms = max(self._slow_until_ms, clock_ms + patience_ms)
+            grace_ms = min(waited_ms, self._request_ms)
+            self._slow_until_ms = max(self._slow_until_ms, clock_ms + grace_ms)
         if clock_ms - self._behind_ms < self._election_ms:
             return DiskState.RECOVERING
         if waited_ms >= self._request_ms:

@@ -127,7 +127,7 @@ class Job:
 
 
 class Io:
-    """What the caller must do after one turn. Plain lists, since one is made every turn."""
+    """What the loop must do for one turn. Plain lists, since one is made every turn."""
 
     __slots__ = (
         "busy",
@@ -156,10 +156,9 @@ class Io:
         self.transferred: list[tuple[int, bool]] = []
         """(token, whether the target leads): the end of a `LeadershipTo`."""
         self.sync = 0
-        """If not 0: call `journal.sync` in the sync thread, then report `Synced` with this
-        number."""
+        """If not 0: sync the journal, then report that this batch is durable."""
         self.is_lone = False
-        """Whether the sync is for one small batch, and there is little other work meanwhile."""
+        """Whether the sync is for one small batch, so that it may be done inline."""
         self.is_awaited = False
         """Whether work continues right after the sync, without an answer of another member."""
         self.has_news = False

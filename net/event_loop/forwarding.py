@@ -1,4 +1,4 @@
-"""Which packs a leader takes from other members.
+"""Which forwarded packs a leader accepts: none that changes the members.
 
 INV-CHANGE-FITS: a change of members holds only for the table that its proposer checked as leader.
 One that leaves Raft's configuration alone travels in an ordinary pack, and a leader that has just

@@ -49,10 +49,9 @@ def found(
 ) -> int:
     """Append and sync the founding entries that are missing; return how many were appended.
 
-    `after` is the last index at which the store has no members. `begins` says that the cluster has
-    committed nothing before `after`. A log that holds other entries comes from a release that
-    stored no members: it is a cluster of one, `own`. All entries are one batch, so a crash leaves
-    either all of them or none.
+    `after` is the store's applied index; the store has no members. `begins` is true for a new or
+    restored cluster. Any other log without members comes from a release that stored none: it gets
+    one founder, `own`. All entries are one batch, so a crash leaves either all of them or none.
     """
     tail = [payload for _, _, payload in journal.read(Index(after + 1), journal.last_index)]
     if any(map(change_of, tail)):

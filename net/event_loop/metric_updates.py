@@ -1,7 +1,7 @@
 """Updates the metrics of rare events: leases, compactions, jobs, leader changes.
 
-Metrics of every request are updated where the request is handled, those of a turn in
-`net.event_loop.counting`, whose names the first release had here.
+The metrics of a request are updated where it is handled, and those of a turn in
+`net.event_loop.counting`. Its names are imported here for programs of release 0.1.0.
 """
 
 from time import time

@@ -9,10 +9,7 @@ from collections.abc import Callable
 from net.event_loop.driver_io import Io
 
 LONE_BYTES_MAX = 4_096
-"""A batch up to this size may come from a single client.
-
-Then few requests arrive during its sync.
-"""
+"""A batch up to this size suggests a single client, so that an inline sync delays few requests."""
 
 
 class PendingSyncs:

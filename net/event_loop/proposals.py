@@ -1,8 +1,7 @@
 """Batches this member's commands into packs, and tracks each pack until its outcome is known.
 
 A pack is remembered until it is applied, refused or lost, and no longer. Its token is the sequence
-number of its first command. A pack that the leader returns as different bytes is therefore
-recognised by its contents.
+number of its first command, so a forwarded pack is recognised when it comes back from the leader.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -31,6 +30,7 @@ from net.raft import replicator as raft
 from net.raft.changes import framed, pack_of
 
 AGAIN_MS = 50
+"""Pause before commands that the engine refused are proposed again."""
 _MAY_WAIT = frozenset(
     (
         Put, DeleteRange, Txn, Compact, LeaseGrant, LeaseRevoke, AlarmSet, MemberPublish,
@@ -53,9 +53,9 @@ class Proposals:
     """Commands that wait for a pack, and packs whose outcome is unknown."""
 
     __slots__ = (
-        "_again_ms",
         "_origin",
         "_own",
+        "_retry_ms",
         "_since_ms",
         "_tokens",
         "changes",
@@ -81,7 +81,7 @@ class Proposals:
         """Commands that wait for a leader."""
         self._since_ms: dict[int, int] = {}
         """When each command began to wait for a leader, by sequence number."""
-        self._again_ms = 0
+        self._retry_ms = 0
         """When refused commands may be proposed again."""
         self._origin = origin
         self._own: dict[int, _Own] = {}
@@ -151,12 +151,12 @@ class Proposals:
             self._since_ms.setdefault(sequence, now_ms)
             payload = encode((origin, sequence), command)
             self.held.append(Propose(sequence, payload, command))
-        self._again_ms = now_ms + AGAIN_MS
+        self._retry_ms = now_ms + AGAIN_MS
         return True
 
     def release(self, now_ms: int) -> None:
         """There is a leader: put the commands that waited for one back in line, in order."""
-        if self.held and now_ms >= self._again_ms:
+        if self.held and now_ms >= self._retry_ms:
             self.waiting = self.held + self.waiting
             self.held = []
 

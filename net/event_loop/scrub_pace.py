@@ -1,8 +1,8 @@
 """Decides when the next slice of a compaction is freed: requests come first.
 
-A slice holds up a request for 3 to 5 ms. While requests follow each other, a member frees two
-changes for each new one, so that it catches up, and at least the bytes that they add: the quota
-counts that memory as free already. In a gap between requests it goes on at once.
+A slice delays a request by 3 to 5 ms. Under load a member frees two old changes for each new one,
+so that it catches up. It also frees at least as many bytes as the new ones add, because the quota
+counts the old ones as free already. In a gap between requests it frees a slice in each turn.
 """
 
 from core.model.limits import SCRUB_SLICE_REVISIONS, VERSION_COST_BYTES
@@ -13,7 +13,7 @@ GAP_MS_MAX = 100
 """The longest time between two slices."""
 CHANGES_PER_SLICE = SCRUB_SLICE_REVISIONS // 2
 SLICE_BYTES_MIN = SCRUB_SLICE_REVISIONS * VERSION_COST_BYTES
-"""What a slice of the smallest versions frees."""
+"""The bytes that a slice frees if all its versions are empty."""
 
 
 class ScrubPace:

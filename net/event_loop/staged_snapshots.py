@@ -17,10 +17,7 @@ class StagedSnapshots:
         self.staged: list[Staged] = []
         """In order of arrival."""
         self.wanted: tuple[int, int] | None = None
-        """(index, term) of the snapshot to install.
-
-        Set while the disk has no room to record it.
-        """
+        """(index, term) of a snapshot to install, while the disk has no room to record that."""
 
     def add(self, staged: Staged) -> None:
         """Add a snapshot that was received."""
@@ -39,7 +36,7 @@ class StagedSnapshots:
         self.wanted = None
 
     def discard_unrequested(self) -> None:
-        """Discard the snapshots that the engine, told of all of them, did not ask for."""
+        """After a step of the engine, which knows them all: discard those it did not ask for."""
         if self.wanted is None:
             for staged in self.staged:
                 staged.discard()

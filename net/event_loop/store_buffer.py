@@ -37,9 +37,9 @@ class Pace:
     """How much a turn applies, when it is written to the store, and when the WAL is emptied."""
 
     apply_commands: int = 256
-    """A turn applies packs until it has applied at least this many commands, or"""
+    """A turn applies no further pack once it has applied this many commands."""
     apply_bytes: int = 1 << 20
-    """at least this many bytes of them."""
+    """The same limit, in bytes of commands."""
     flush_rows: int = 256
     """A batch of this size is written at once (measured: 64 to 512 rows cost least per row)."""
     flush_delay_ms: int = 1000
@@ -77,8 +77,8 @@ class StoreBuffer:
         """Bytes of the values in `_changes`."""
         self._dead = DeadRows()
         """Dead rows of the compaction that is being freed."""
-        self._doomed: deque[tuple[DeadRows, int]] = deque()
-        """Per freed compaction: its dead rows, and the revision freed up to."""
+        self._deletable: deque[tuple[DeadRows, int]] = deque()
+        """For each compaction that is freed in memory: its dead rows, and its revision."""
         self._leases: dict[int, tuple[int, int] | None] = {}
         self._alarms: tuple[tuple[int, int], ...] | None = None
         self._members: Sequence[tuple[int, bytes]] | None = None
@@ -131,7 +131,7 @@ class StoreBuffer:
         """
         self._dead.add(numbers)
         if done:
-            self._doomed.append((self._dead, scrubbed))
+            self._deletable.append((self._dead, scrubbed))
             self._dead = DeadRows()
             if self._since_ms is None:
                 self._since_ms = now_ms
@@ -139,13 +139,13 @@ class StoreBuffer:
     @property
     def has_dead_rows(self) -> bool:
         """Whether the store may have rows that a compaction has freed in memory."""
-        return bool(self._dead or self._doomed) or any(each.dead for each in self._sealed)
+        return bool(self._dead or self._deletable) or any(each.dead for each in self._sealed)
 
     def forget(self) -> None:
         """Drop all that is gathered: the next store is written from the state as it is now."""
         self._seal(0)
         self._sealed.clear()
-        self._doomed.clear()
+        self._deletable.clear()
         self._dead = DeadRows()
         self._since_ms = None
 
@@ -159,7 +159,7 @@ class StoreBuffer:
         return due is not None and now_ms >= due
 
     def due_at_ms(self, quiet_at_ms: int = 0) -> int | None:
-        """Return since or from when `is_due` is true by time alone; None for never.
+        """Return the time from which `is_due` is true without further rows; None for never.
 
         A batch that is only due for its dead rows waits for `quiet_at_ms`, `GAP_MS_MAX` at most.
         """
@@ -169,9 +169,9 @@ class StoreBuffer:
         if since_ms is None:
             return None
         due = since_ms + self._pace.flush_delay_ms
-        if self._doomed:
-            patient_ms = min(quiet_at_ms, since_ms + GAP_MS_MAX, due)
-            due = max(since_ms + self._pace.erase_delay_ms, patient_ms)
+        if self._deletable:
+            gap_ms = min(quiet_at_ms, since_ms + GAP_MS_MAX, due)
+            due = max(since_ms + self._pace.erase_delay_ms, gap_ms)
         return due if due > self._not_before_ms else self._not_before_ms
 
     def wait(self, now_ms: int) -> None:
@@ -214,15 +214,15 @@ class StoreBuffer:
         pace = self._pace
         return len(self._changes) >= pace.flush_rows or self._value_bytes >= pace.flush_bytes
 
-    def _next_doomed(self) -> tuple[list[int], int | None]:
+    def _next_deletable(self) -> tuple[list[int], int | None]:
         """Take one batch's dead rows, ascending, and the revision that is then freed."""
-        if not self._doomed:
+        if not self._deletable:
             return [], None
-        waiting, scrubbed = self._doomed[0]
+        waiting, scrubbed = self._deletable[0]
         dead = waiting.take(self._pace.erase_rows)
         if waiting:
             return dead, None
-        self._doomed.popleft()
+        self._deletable.popleft()
         return dead, scrubbed
 
     def _newest_index(self, store: Store) -> int:
@@ -231,7 +231,7 @@ class StoreBuffer:
     def _seal(self, now_ms: int) -> None:
         """Close the current batch: the gathered changes and the state's facts as of now."""
         state = self._state
-        dead, scrubbed = self._next_doomed()
+        dead, scrubbed = self._next_deletable()
         batch = Batch(
             index=state.applied_index,
             term=state.applied_term,
@@ -256,7 +256,7 @@ class StoreBuffer:
         self._alarms = None
         self._members = None
         self._auth = {}
-        self._since_ms = now_ms if self._doomed else None
+        self._since_ms = now_ms if self._deletable else None
 
     def _write_oldest(self, store: Store, now_ms: int, part: int = 0) -> bool:
         """Write the oldest batch; with `part`, only so many rows of it if more are left."""

@@ -9,7 +9,7 @@ NEVER_MS = 1 << 62
 TICK_MS = 50
 """Interval of ticks. Leases expire with this precision."""
 BUSY_TURNS = 25
-"""With more turns than this in `TICK_MS`, each tick costs less than asking whether it is needed."""
+"""Above so many turns in `TICK_MS` no tick is skipped: finding out if it may be costs more."""
 
 
 class Timers:
@@ -30,7 +30,7 @@ class Timers:
         """When the engine must be stepped before the next tick; `NEVER_MS` if it can wait."""
         self._node_due_ms: int | None = None
         self._turns = 0
-        """Since the last tick."""
+        """Number of turns since the last tick."""
         self._may_skip = idle_ms > TICK_MS
         """Whether the next tick is left out unless something is due."""
 
@@ -45,7 +45,7 @@ class Timers:
         self._may_skip = False
 
     def heed(self, next_deadline_ms: int | None, soon_ms: int | None) -> None:
-        """Store the due times that the engine returned from its last step."""
+        """Store the due times of the engine's last step. `soon_ms` cannot wait for a tick."""
         self._engine_due_ms = next_deadline_ms
         self.soon_at_ms = NEVER_MS if soon_ms is None else soon_ms
 

@@ -88,17 +88,14 @@ class Connection(Generic[M]):
     `send_parts`, `finish`, `fail`. Each does nothing if the stream has ended.
     """
 
-    shortcut: Callable[[object, bytes, int, int, int], tuple[int, int]] | None = None
-    """Is offered the frames first: `take_requests` in net/etcd/shortcuts.py."""
-
     __slots__ = (
         "__dict__", "__weakref__", "_block", "_budgets", "_clock", "_control", "_deadlines",
         "_dirty", "_drain_due_ms", "_endings", "_handler", "_handshake_due_ms", "_inbound",
         "_is_draining", "_is_open", "_is_over", "_keepalive", "_last_id", "_out", "_pages",
         "_quick_bytes_max", "_requests", "_rest", "_served_max", "_settings", "_streams_max",
         "bytes_in", "closing", "fail", "finish", "has_more", "messages_in", "now_ms", "open",
-        "owner", "reason", "respond", "respond_parts", "send", "send_parts", "streams",
-        "streams_opened",
+        "owner", "reason", "respond", "respond_parts", "send", "send_parts", "shortcut",
+        "streams", "streams_opened",
     )  # fmt: skip
 
     def __init__(
@@ -109,11 +106,14 @@ class Connection(Generic[M]):
         now_ms: int,
         dirty: list[Any] | None = None,  # any: codecs of other protocols are there too
         pages: PageSource | None = None,
+        shortcut: Callable[[object, bytes, int, int, int], tuple[int, int]] | None = None,
     ) -> None:
         """The connection appends itself to `dirty` when it has output for `take`.
 
-        Without `pages`, HTTP requests that are not gRPC calls are refused.
+        Without `pages`, HTTP requests that are not gRPC calls are refused. `shortcut` is offered
+        the frames first: `take_requests` in net/etcd/shortcuts.py.
         """
+        self.shortcut = shortcut
         self.owner: object = None
         """For the user of the connection; the codec does not read it."""
         self.closing = False
@@ -121,11 +121,9 @@ class Connection(Generic[M]):
         self.reason = ""
         self.has_more = False
         """Whether frames are left for the next `feed`; read nothing from the peer before it."""
-        self.messages_in = 0
-        self.bytes_in = 0
+        self.messages_in = self.bytes_in = self.streams_opened = 0
         self.now_ms = now_ms
         """The time passed to the last `feed` or `tick`."""
-        self.streams_opened = 0
         self._dirty = dirty
         self._handler = handler
         self._settings = settings
@@ -154,12 +152,10 @@ class Connection(Generic[M]):
         self._block: PartialBlock | None = None
         self._last_id = 0
         self._served_max = STREAM_ID_MAX
-        self._is_open = False
         self._handshake_due_ms = now_ms + settings.handshake_timeout_ms
         self._deadlines = Deadlines(out.streams)
         self._drain_due_ms = 0
-        self._is_draining = False
-        self._is_over = False
+        self._is_open = self._is_draining = self._is_over = False
         self._begin()
 
     # Interface for the reactor.

@@ -53,6 +53,7 @@ DISK_ERROR = "the disk of this member does not complete a sync"
 _FOR_CLIENTS = (Role.CLIENT, Role.CLIENT_HTTP)
 _STATUS_PATHS = ((Role.HTTP, "/"), (Role.HTTP, "/status"), (Role.PEER, VITALS_PATH))
 _ALL = Access()
+StatusPages = Callable[[Http1Request], Http1Response | Http1Pending | None]
 
 
 class HttpEndpoint:
@@ -67,15 +68,17 @@ class HttpEndpoint:
         *,
         access: Access = _ALL,
         make_gateway: Callable[[InThread], Gateway] | None = None,
+        status_pages: StatusPages | None = None,
+        measure_machine: Callable[[], None] = lambda: None,
     ) -> None:
         """`make_gateway` is called at the first request to the gateway; None for no gateway."""
         self.port: MemberHandle
         self.reactor: Reactor
         self.control: Control | None = None
         """Answers additional paths for members and for the owner of the directory."""
-        self.status_pages: Callable[[Http1Request], Http1Response | Http1Pending] | None = None
+        self.status_pages = status_pages
         """Answers the status page, and the vitals that other members ask for."""
-        self.measure_machine: Callable[[], None] = lambda: None
+        self.measure_machine = measure_machine
         self._driver = driver
         self._services = services
         self._metrics = metrics

@@ -15,7 +15,7 @@ from net.etcd.cluster import Cluster
 from net.etcd.credentials import Credentials
 from net.etcd.encode import Encoder
 from net.etcd.frontend import Frontend
-from net.etcd.maintenance import Maintenance
+from net.etcd.maintenance import DoctorRequest, Maintenance
 from net.etcd.member_handle import MemberHandle
 from net.etcd.request_log import LoggedServices
 from net.etcd.services import Services
@@ -34,6 +34,7 @@ from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
 from server.process.departures import Departures
 from server.process.identity import member_id
+from server.process.monitor import MonitorRequests
 from server.process.platform import Platform
 from server.process.recover import Opened
 from server.version import TRINE_BUILD
@@ -43,6 +44,9 @@ if TYPE_CHECKING:
     from net.gateway.gateway import Gateway
 
 REQUEST_OVERHEAD_BYTES = 512 << 10
+REMOVED_MS = 1_000
+"""A removed member keeps serving for this long, so that other members learn of the removal from it,
+as in etcd."""
 
 
 class Assembled(NamedTuple):
@@ -62,42 +66,35 @@ def assemble(
     log: Logger,
     platform: Platform,
     boundary: Boundary,
+    monitor: MonitorRequests,
 ) -> Assembled:
     """Create the parts of a member, and start its threads and its peers. Raises TlsConfigError."""
     driver, identity, metrics = opened.driver, opened.identity, opened.driver.metrics
     encoder = Encoder(cluster_id=identity.cluster_id, member_id=identity.member_id)
-
-    def follow_greeter() -> None:
-        if departures is not None:
-            departures.follow()
-
-    maintenance = _maintenance(config, driver, encoder, log, platform, boundary, follow_greeter)
+    # Reactor and departures call the other parts, so they are created last, and called back late.
+    maintenance = _maintenance(
+        config, driver, encoder, log, platform, boundary,
+        on_removed=lambda: reactor.stop(REMOVED_MS), doctor=monitor.examine,
+        on_directory_change=lambda: None if departures is None else departures.follow(),
+    )  # fmt: skip
     services = _services(config, metrics, maintenance, log, platform, boundary)
     handle = MemberHandle(services, maintenance, metrics, sockets.wake)
     endpoint = HttpEndpoint(
         driver, services, metrics, identity, access=config.access,
         make_gateway=partial(_gateway, config, services, platform) if config.has_gateway else None,
+        status_pages=monitor.status_page, measure_machine=monitor.measure,
     )  # fmt: skip
     endpoint.port = handle
     port = ClientPort(
-        driver,
-        services,
-        encoder,
-        settings=_http2_settings(config),
-        http=endpoint,
+        driver, services, encoder, settings=_http2_settings(config), http=endpoint,
         slow=SlowLog(log, metrics, config.slow_request_ms, config.slow_apply_ms),
-        has_user_certificates=config.has_user_certificates,
-        date=platform.date,
-    )
+        has_user_certificates=config.has_user_certificates, date=platform.date,
+    )  # fmt: skip
     peers = platform.peers(config, opened, maintenance, log)
     host = ThreadHost(
-        driver,
-        helpers=platform.helpers,
-        password_helper=platform.password_helper,
-        now_us=platform.now_us,
-        wake=sockets.wake,
-        flush=lambda: reactor.flush(),  # The reactor calls the loop, so it is created after it.
-    )
+        driver, helpers=platform.helpers, password_helper=platform.password_helper,
+        now_us=platform.now_us, wake=sockets.wake, flush=lambda: reactor.flush(),
+    )  # fmt: skip
     frontend = Frontend(driver, services, maintenance, port, handle)
     loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers)
     reactor = Reactor(
@@ -167,6 +164,9 @@ def _maintenance(
     log: Logger,
     platform: Platform,
     boundary: Boundary,
+    *,
+    on_removed: Callable[[], None],
+    doctor: Callable[[DoctorRequest], None],
     on_directory_change: Callable[[], None],
 ) -> Maintenance:
     where, settings = platform.directory(config), config.authentication
@@ -212,6 +212,8 @@ def _maintenance(
         on_directory_change=on_directory_change,
         build=TRINE_BUILD,
         inbox=inbox,
+        on_removed=on_removed,
+        doctor=doctor,
     )
 
 

@@ -28,7 +28,7 @@ from net.store.errors import StoreCutShort, StoreDamaged
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
 from server.process.departures import Restart
-from server.process.peering import has_company
+from server.process.peering import has_peers
 from server.process.recover import Directory
 from server.process.rejoining import Rejoin, rejoin
 
@@ -47,7 +47,7 @@ class DamagedStarts:
 
         Blocks. Raises OSError.
         """
-        if self._has_rejoined or not (has_company(config) and config.replaces_directories):
+        if self._has_rejoined or not (has_peers(config) and config.replaces_directories):
             return None
         lock = where.disk.lock(f"{where.data}/LOCK")
         try:

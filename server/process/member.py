@@ -1,8 +1,8 @@
-"""Runs one member: creates its parts, starts and stops them in order, in one nursery.
+"""Runs one member: opens its directory, starts its tasks in one nursery, and stops them in order.
 
 Unforeseen exceptions that `net.transport.boundary` does not absorb come here: it logs them and ends
-the process with exit code 1, and the next start recovers. The system below the parts is in
-`server/process/platform.py`.
+the process with exit code 1, and the next start recovers. `server.process.assembly` creates
+the parts, and `server.process.platform` is the system below them.
 """
 
 import traceback
@@ -24,13 +24,17 @@ from net.transport.boundary import Boundary
 from net.transport.listen import ListenError
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
-from server.process.assembly import REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES, assemble
+from server.process.assembly import (
+    REMOVED_MS as REMOVED_MS,
+    REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES,
+    assemble,
+)
 from server.process.compactor import Compactor
 from server.process.damaged_start import DamagedStarts
 from server.process.departures import Restart, next_start
 from server.process.disk_space import has_room
 from server.process.member_view import ControlServices
-from server.process.monitor import Monitor
+from server.process.monitor import Monitor, MonitorRequests
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
@@ -41,27 +45,24 @@ EXIT_FAILED = 1
 RESERVE_RETRY_S = 10
 VOTERS = STAND_BYS = 3
 """The number of voters and of stand-bys that k8s-dqlite's clusters maintain."""
-REMOVED_MS = 1_000
-"""A removed member keeps serving for this long, so that other members learn of the removal from it,
-as in etcd."""
 
 
 async def run_member(config: Config, log: Logger, ground: Platform | None = None) -> int:
     """Serve until a signal or the platform stops it; return the exit code.
 
-    If the cluster no longer accepts the data directory, or the start finds it damaged, the member
-    restarts here with new files.
+    `ground` is the platform: by default the operating system. If the cluster no longer accepts the
+    data directory, or the start finds it damaged, the member restarts here with new files.
     """
-    ground = OsPlatform() if ground is None else ground
+    platform = ground or OsPlatform()
     damaged = DamagedStarts(log)
     try:
         while True:
-            where = ground.directory(config)
+            where = platform.directory(config)
             with next_start(config, where, log) as now:
-                ended = await _run(now, log, ground, damaged)
+                ended = await _run(now, log, platform, damaged)
             if isinstance(ended, int):
                 return ended
-            ended(where, _stamp(ground))
+            ended(where, _stamp(platform))
     except (
         RefusedToStartError,
         DiskLocked,
@@ -88,53 +89,53 @@ def cause_of(fault: BaseException) -> str:
     return "; ".join(map(cause_of, inner)) or str(fault) or type(fault).__name__
 
 
-def _stamp(ground: Platform) -> str:
+def _stamp(platform: Platform) -> str:
     """Return the time in the format of directory names."""
     from email.utils import parsedate_to_datetime  # Only a member that rejoins needs it.
 
-    return parsedate_to_datetime(ground.date()).strftime("%Y%m%dT%H%M%SZ")
+    return parsedate_to_datetime(platform.date()).strftime("%Y%m%dT%H%M%SZ")
 
 
 async def _run(
-    config: Config, log: Logger, ground: Platform, damaged: DamagedStarts
+    config: Config, log: Logger, platform: Platform, damaged: DamagedStarts
 ) -> int | Restart:
     """Serve once; return the exit code, or how the member restarts."""
     metrics = Metrics(
         rpc=rpc_table(has_handling=config.metrics_extensive), raft_engine=config.raft_engine
     )
     boundary = Boundary(log, metrics.internal_errors)
-    sockets = ground.listen(config, log, boundary)
+    sockets = platform.listen(config, log, boundary)
     try:
-        opened = ground.open(config, _node_config(config, ground), metrics, log)
+        opened = platform.open(config, _node_config(config, platform), metrics, log)
         _require_own(config, opened)
     except (JournalDamaged, StoreError, RefusedToStartError) as fault:
         sockets.close()
-        if (repair := damaged.restart_after(fault, config, ground.directory(config))) is None:
+        if (repair := damaged.restart_after(fault, config, platform.directory(config))) is None:
             raise
         return repair
     except BaseException:
         sockets.close()
         raise
-    loop, port, endpoint, reactor, departures = assemble(
-        config, opened, sockets, log, ground, boundary
-    )
-    port.when_removed(lambda: reactor.stop(REMOVED_MS))
-    attendance = ControlServices(opened, port, config, log, ground, wake=reactor.wake)
-    endpoint.control = attendance.control
+    monitor = MonitorRequests()
+    parts = assemble(config, opened, sockets, log, platform, boundary, monitor)
+    loop, handle, endpoint, reactor, departures = parts
+    services = ControlServices(opened, handle, config, log, platform, wake=reactor.wake)
+    endpoint.control = services.control
     code = EXIT_FAILED
     try:
         async with trio.open_nursery() as nursery:
-            where = ground.directory(config)
-            monitor = partial(Monitor, opened, endpoint, config, where, log, nursery)
+            where = platform.directory(config)
+            make = partial(Monitor, opened, endpoint, config, where, log, nursery)
             end = None if departures is None else departures.end
-            running = Running(opened, port, reactor, monitor, when_stopped=end)
-            await ground.attend(nursery, running, log)
-            nursery.start_soon(_guard_reserve, opened, where, ground, log)
-            attendance.start(nursery)
-            nursery.start_soon(_back_up, config, opened, attendance, metrics, log)
-            _start_rotation(nursery, config, running, ground, log)
-            _serve_tokens(nursery, config, running, attendance, log)
-            _start_upkeep(nursery, config, running, ground, log)
+            start_monitor = partial(monitor.start, make)
+            running = Running(opened, handle, reactor, start_monitor, when_stopped=end)
+            await platform.attend(nursery, running, log)
+            nursery.start_soon(_guard_reserve, opened, where, platform, log)
+            services.start(nursery)
+            nursery.start_soon(_back_up, config, opened, services, metrics, log)
+            _start_rotation(nursery, config, running, platform, log)
+            _serve_tokens(nursery, config, running, services, log)
+            _start_upkeep(nursery, config, running, platform, log)
             await reactor.run()
             nursery.cancel_scope.cancel()
         code = EXIT_OK
@@ -146,21 +147,21 @@ async def _run(
         reactor.close()
     # After an error write nothing more: the state in memory may be wrong.
     if code == EXIT_OK:
-        code = _close(opened, port, log)
+        code = _close(opened, handle, log)
     restart = None if departures is None else departures.restart
     return restart if restart is not None and code == EXIT_OK else code
 
 
 def _start_upkeep(
-    nursery: trio.Nursery, config: Config, running: Running, ground: Platform, log: Logger
+    nursery: trio.Nursery, config: Config, running: Running, platform: Platform, log: Logger
 ) -> None:
     """Start the verification of the files and automatic compaction, if they are on."""
-    driver, port = running.opened.driver, running.port
+    driver, handle = running.opened.driver, running.port
     if config.verify_interval_ms:
-        verifier = Verifier(driver, port, log, running.reactor.wake)
+        verifier = Verifier(driver, handle, log, running.reactor.wake)
         nursery.start_soon(verifier.run, config.verify_interval_ms)
     if config.compaction is not None:
-        compactor = Compactor(config.compaction, port, driver.node, log, now_ms=ground.now_ms)
+        compactor = Compactor(config.compaction, handle, driver.node, log, now_ms=platform.now_ms)
         nursery.start_soon(compactor.run)
 
 
@@ -172,10 +173,10 @@ def _require_own(config: Config, opened: Opened) -> None:
         raise
 
 
-def _close(opened: Opened, port: MemberHandle, log: Logger) -> int:
+def _close(opened: Opened, handle: MemberHandle, log: Logger) -> int:
     """Write what is left, and close the files; return the exit code."""
     try:
-        port.repair_store()
+        handle.repair_store()
         opened.close()
     except (OSError, JournalFailed, StoreError) as error:
         _report_io_error(error, log)
@@ -191,13 +192,15 @@ def _report_io_error(error: BaseException, log: Logger) -> None:
 
 
 def _start_rotation(
-    nursery: trio.Nursery, config: Config, running: Running, ground: Platform, log: Logger
+    nursery: trio.Nursery, config: Config, running: Running, platform: Platform, log: Logger
 ) -> None:
-    disk, driver = ground.directory(config).disk, running.opened.driver
+    disk, driver = platform.directory(config).disk, running.opened.driver
     if isinstance(disk, EncryptedDisk):
         from server.encryption.rotation import Rotation
 
-        rotation = Rotation(disk, driver, running.port, log, running.reactor.wake, ground.in_thread)
+        rotation = Rotation(
+            disk, driver, running.port, log, running.reactor.wake, platform.in_thread
+        )
         nursery.start_soon(rotation.run, config.encryption.reload_ms)
 
 
@@ -219,10 +222,10 @@ def _serve_tokens(
     TrustService(parts, config.trust, nursery).start(services.control)
 
 
-def _node_config(config: Config, ground: Platform) -> NodeConfig:
+def _node_config(config: Config, platform: Platform) -> NodeConfig:
     return NodeConfig(
         member_id=0,
-        origin=ground.bits(64),
+        origin=platform.bits(64),
         quota_bytes=config.quota_bytes,
         request_bytes_max=config.request_bytes_max,
         fragment_bytes=config.request_bytes_max + REQUEST_OVERHEAD_BYTES,
@@ -249,14 +252,14 @@ async def _back_up(
         await Scheduler(config.backups, opened.driver, services.tables, metrics, log).run()
 
 
-async def _guard_reserve(opened: Opened, where: Directory, ground: Platform, log: Logger) -> None:
+async def _guard_reserve(opened: Opened, where: Directory, platform: Platform, log: Logger) -> None:
     """Keep the reserve file complete; notice when a full disk has free space again."""
     driver = opened.driver
     while True:
-        is_whole = await ground.in_thread(opened.reserve.fill)
+        is_whole = await platform.in_thread(opened.reserve.fill)
         # A member that never had space for a reserve resumes without one.
-        may_go_on = driver.space.is_full and (is_whole or not driver.space.is_reserve_gone)
-        if may_go_on and await ground.in_thread(partial(has_room, where)):
+        may_resume = driver.space.is_full and (is_whole or not driver.space.is_reserve_gone)
+        if may_resume and await platform.in_thread(partial(has_room, where)):
             driver.space.freed()
             if driver.node.refuses_puts:
                 log.info("the disk has free space again; to accept writes, clear the alarm: "

@@ -13,7 +13,10 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from core.model.errors import UNIMPLEMENTED, Failure
+from net.etcd.maintenance import DoctorRequest
 from net.observe.telemetry import Logger
+from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.configuration.config import Config
 from server.configuration.memory import memory_use
 from server.doctor.history import SAMPLE_S
@@ -33,7 +36,7 @@ _UPGRADE_LOG_MS = 60_000
 
 
 class Monitor:
-    """The monitor of one member; creating it connects it to the member's listeners."""
+    """The monitor of one member."""
 
     def __init__(
         self,
@@ -61,10 +64,7 @@ class Monitor:
             self._storage = LowStorage(watch, endpoint.port, stop, log, self._votes)
         self._ticks = 0
         self._applied_index = 0
-        endpoint.measure_machine = self._measure
         nursery.start_soon(self._watch_threads)
-        endpoint.status_pages = lambda request: self._doctor.answer(request)
-        endpoint.port.serve_doctor(lambda asked: self._doctor.begin(asked))
 
     def tick(self) -> None:
         """Do what is due. Call it once a second."""
@@ -99,7 +99,8 @@ class Monitor:
         node = self._opened.driver.node
         return not node.membership.is_learner(node.state)
 
-    def _measure(self) -> None:
+    def measure(self) -> None:
+        """Update the gauges of the machine. Call it before a scrape."""
         self._instruments.measure()
         self._opened.driver.metrics.disk_stalled |= self._threads.is_blocked
 
@@ -111,7 +112,8 @@ class Monitor:
             self._threads.close()
 
     @cached_property
-    def _doctor(self) -> DoctorService:
+    def doctor(self) -> DoctorService:
+        """What answers the doctor and the status page; its code is loaded at the first use."""
         from server.doctor.examiner import Examiner
         from server.doctor.service import DoctorService
 
@@ -127,3 +129,33 @@ class Monitor:
         history = self._instruments.history
         wake, boundary = endpoint.reactor.wake, endpoint.port.boundary
         return DoctorService(driver.node, examiner, history, self._nursery, wake, boundary)
+
+
+class MonitorRequests:
+    """Passes requests to the monitor, which a platform starts once the member runs, or never."""
+
+    def __init__(self) -> None:
+        self._monitor: Monitor | None = None
+
+    def start(
+        self, make: Callable[[Callable[[], None]], Monitor], stop: Callable[[], None]
+    ) -> Monitor:
+        """Create the monitor with `make`, for a member that `stop` stops."""
+        self._monitor = make(stop)
+        return self._monitor
+
+    def measure(self) -> None:
+        """Update the gauges of the machine."""
+        if self._monitor is not None:
+            self._monitor.measure()
+
+    def status_page(self, request: Http1Request) -> Http1Response | Http1Pending | None:
+        """Answer a request for the status page or the vitals; None for "not found"."""
+        return None if self._monitor is None else self._monitor.doctor.answer(request)
+
+    def examine(self, asked: DoctorRequest) -> None:
+        """Answer a call of the service Doctor."""
+        if self._monitor is None:
+            asked.call.fail(Failure(UNIMPLEMENTED, f"unknown method {asked.method}"))
+        else:
+            self._monitor.doctor.begin(asked)

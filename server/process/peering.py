@@ -28,7 +28,6 @@ from net.peers.staging import Stager
 from net.raft import pysyncobj
 from net.raft.backlog import BACKLOG_BYTES_MIN
 from net.raft.engine import RaftEngine
-from net.raft.local import LocalEngine
 from net.raft.membership import Membership
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
@@ -41,16 +40,14 @@ from server.process.recover import (
     Engine,
     Opened,
     RefusedToStartError,
+    engine_without_peers,
     load_received,
     restored_for,
 )
 
 
-def has_company(config: Config) -> bool:
-    """Whether the cluster has, or can get, other members: then this member uses Raft.
-
-    Without a peer URL no other member can connect, and the member appends to its log alone.
-    """
+def has_peers(config: Config) -> bool:
+    """Whether the cluster has, or can get, other members. Without a peer URL none can connect."""
     is_joining = config.initial_cluster_existing or config.joined is not None
     return is_joining or len(config.initial_cluster) > 1 or config.listen_peer_given
 
@@ -81,8 +78,8 @@ def founding(config: Config) -> Sequence[Member]:
     """Return the first members of a new cluster, sorted by ID; none when joining a cluster."""
     if config.joined is not None or config.initial_cluster_existing:
         return ()
-    token, company = config.initial_cluster_token, config.initial_cluster
-    founders = [Member(member_id(one.peer_urls, token), one.name, one.peer_urls) for one in company]
+    token, listed = config.initial_cluster_token, config.initial_cluster
+    founders = [Member(member_id(one.peer_urls, token), one.name, one.peer_urls) for one in listed]
     if len(founders) == 1:
         # Only a single member can include its client URLs: several must write identical entries.
         founders = [founders[0]._replace(client_urls=config.advertise_client)]
@@ -92,7 +89,7 @@ def founding(config: Config) -> Sequence[Member]:
 def raft_engine(config: Config, bits: Callable[[int], int]) -> Engine:
     """Return the factory of the Raft engine."""
 
-    def make(member: int, bounds: LogBounds, journal: Journal) -> Replicator:
+    def create(member: int, bounds: LogBounds, journal: Journal) -> Replicator:
         before = Index(journal.first_index - 1)
         entries = journal.read(journal.first_index, journal.last_index)
         timing = Timing(heartbeat_ms=config.heartbeat_ms, election_ms=config.election_ms)
@@ -114,7 +111,7 @@ def raft_engine(config: Config, bits: Callable[[int], int]) -> Engine:
             stored=journal,
         )
 
-    return make
+    return create
 
 
 def _call_ms(config: Config) -> int:
@@ -134,7 +131,7 @@ def lone_engine(config: Config) -> Engine:
     entries may be missing from it.
     """
 
-    def make(member: int, bounds: LogBounds, journal: Journal) -> Replicator:
+    def create(member: int, bounds: LogBounds, journal: Journal) -> Replicator:
         tail = journal.read(Index(bounds.applied_index + 1), journal.last_index)
         known = Membership(bounds.members, (Entry(*each) for each in tail)).members
         if any(each != member for each in known):
@@ -142,9 +139,10 @@ def lone_engine(config: Config) -> Engine:
                 f"{config.data_dir} belongs to a cluster of {len(known)} members: start it with "
                 "the same --listen-peer-urls and --initial-advertise-peer-urls as before"
             )
-        return LocalEngine(member, bounds)
+        make = pysyncobj.decisions if config.has_library_decide else None
+        return engine_without_peers(member, bounds, journal, make)
 
-    return make
+    return create
 
 
 def require_own_directory(config: Config, opened: Opened) -> None:

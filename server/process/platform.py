@@ -1,6 +1,6 @@
 """The system below a member: disk, sockets, clocks, random numbers and threads, as one port.
 
-Rule: `server/process/member.py` composes the same parts on any platform; what differs between
+Rule: `server.process.assembly` composes the same parts on any platform; what differs between
 production and the simulator is passed here and nowhere else. `OsPlatform` is the operating system.
 """
 
@@ -40,7 +40,7 @@ from server.http.control import listen_control
 from server.process.monitor import Monitor
 from server.process.peering import (
     founding,
-    has_company,
+    has_peers,
     identity_of,
     lone_engine,
     member_peers,
@@ -68,9 +68,10 @@ class Running:
 
     opened: Opened
     port: MemberHandle
+    """What the tasks of the process can ask of the member."""
     reactor: Reactor
     make_monitor: Callable[[Callable[[], None]], Monitor] | None = None
-    """Takes what stops the member. Only for a real machine."""
+    """Starts the monitor, given a function that stops the member. A simulation never calls it."""
     when_stopped: Callable[[], None] | None = field(default=None, kw_only=True)
     """Called by `stop`, first of all."""
 
@@ -100,7 +101,7 @@ class Platform(Protocol):
         ...
 
     def open(self, config: Config, node: NodeConfig, metrics: Metrics, log: Logger) -> Opened:
-        """Recover the member from its directory; see `open_member`."""
+        """Recover the member from its directory; as `server.process.recover` does."""
         ...
 
     def peers(
@@ -208,7 +209,7 @@ class OsPlatform:
         founders = founding(config)
         identity = identity_of(config)
         engine = lone_engine(config)
-        if has_company(config):
+        if has_peers(config):
             engine = raft_engine(config, self.bits)
             node = evolve(
                 node,
@@ -226,7 +227,7 @@ class OsPlatform:
         self, config: Config, opened: Opened, maintenance: Maintenance, log: Logger
     ) -> ConnectedPeers | None:
         """Return the connections to the other members; None for a single member."""
-        if not has_company(config):
+        if not has_peers(config):
             return None
         where = self.directory(config)
         return member_peers(
@@ -280,7 +281,7 @@ def _listeners(config: Config, log: Logger) -> Sequence[Listener]:
     wanted = [(url, client_role) for url in config.listen_client]
     wanted += [(url, Role.CLIENT_HTTP) for url in config.listen_http]
     wanted += [(url, Role.HTTP) for url in config.listen_metrics]
-    if has_company(config):
+    if has_peers(config):
         wanted += [(url, Role.PEER) for url in config.listen_peer]
     control = listen_control(config, log)
     listeners = [] if control is None else [control]

@@ -4,7 +4,7 @@
     format           the version of this layout; a newer one is refused, as are missing keys
     journal/         opened: truncated where torn, refused where damaged
     state-<n>.db     the generation that the journal names; created if there is no data at all
-    rows             loaded; packs after the applied index are replayed
+    rows             loaded; then the journal's newer packs are applied, once known as committed
     reserve          space to release when the disk is full
 
 INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied index.
@@ -39,7 +39,8 @@ from net.peers.consent import Consent
 from net.peers.greeter import Greeter
 from net.peers.known_members import KnownMembers
 from net.raft import replicator as raft
-from net.raft.local import LocalEngine
+from net.raft.alone import engine_alone
+from net.raft.engine import Make
 from net.store.batch import Batch, Identity, Meta
 from net.store.connection import Database
 from net.store.encrypted_disk import (
@@ -154,11 +155,12 @@ def open_member(
     starts read them. A member that joins has no founders. `bits` draws the incarnation of the
     directory and the number of this start (`core.cluster.incarnations`); without it neither is
     written. `successor`: the incarnation of a new directory, if the log has named it already.
-    Without an `engine`, or with the local one, the member is alone: its whole journal is
-    committed. Garbage collection is off meanwhile: the loaded data has no cycles, and a full
-    collection takes
-    0.6 s at 1M keys. At the end the data is excluded from later collections. If the disk is full,
-    the reserve is released and everything is tried once more.
+    Without an `engine` the member is alone, and its whole journal is applied. `clock_us` serves
+    histograms.
+
+    If the disk is full, the reserve is released and everything is tried once more. Garbage
+    collection is off meanwhile, and excludes the loaded data afterwards: that has no cycles, and a
+    full collection takes 0.6 s at 1M keys.
     """
 
     def open_once() -> Opened:
@@ -219,11 +221,11 @@ def _open_member(
             log.warn("removed an unfinished, unacknowledged write", torn_bytes=found.torn_bytes)
         store = _open_store(where, found, identity, log)
         undo.callback(store.close)
-        incarnation = acquaintances = None
+        incarnation = known = None
         if bits is not None:
-            acquaintances = KnownMembers(disk, where.data)
-            undo.callback(acquaintances.close)
-            incarnation = identify(journal, store, bits, acquaintances, successor)
+            known = KnownMembers(disk, where.data)
+            undo.callback(known.close)
+            incarnation = identify(journal, store, bits, known, successor)
         _check_journal_covers_store(journal, store)
         is_alone = began_alone(store, founders)
         _found(journal, store, _founders(store, founders))
@@ -236,12 +238,12 @@ def _open_member(
         make = partial(Driver, metrics=metrics, pace=where.pace, clock_us=clock_us, hooks=hooks)
         driver = _driver(where, config, journal, found, store, engine, make)
         greeter = None
-        if incarnation is not None and acquaintances is not None:
+        if incarnation is not None and known is not None:
             greeter = Greeter(
                 store.meta.member_id,
                 incarnation,
                 driver,
-                acquaintances,
+                known,
                 stored_lineage=lambda: noted_id(driver.store.meta, LINEAGE_NOTE),
                 consent=Consent(disk, where.home or where.data),
             )
@@ -252,10 +254,10 @@ def _open_member(
 
 
 def _catch_up(driver: Driver, journal: Journal, log: Logger) -> Callable[[], None] | None:
-    """Apply the entries that the store lacks, and log `recovered`; or return what logs it later.
+    """Apply the committed entries that the store lacks; log `recovered`, or return what does.
 
-    With Raft only a leader knows which of them are committed. Until then the revision and the keys
-    are those of the store alone, and would read like a loss.
+    A member with peers learns from a leader which entries are committed. Until then its revision
+    and keys are those of the store alone, and would read like a loss.
     """
     stored, last = driver.node.state.applied_index, journal.last_index
 
@@ -304,13 +306,21 @@ def _driver(
     node.tokens.restart_after(journal.last_index)
     bounds = _bounds(journal, found, state)
     member_id = store.meta.member_id
-    engine: raft.Replicator = LocalEngine(member_id, bounds)
-    if make_engine is not None:
-        engine = make_engine(member_id, bounds, journal)
+    engine = (make_engine or engine_without_peers)(member_id, bounds, journal)
     driver = make_driver(node, engine, journal, store)
     if dead:
         driver.buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=0)
     return driver
+
+
+def engine_without_peers(
+    member: int, bounds: raft.LogBounds, journal: Journal, make: Make | None = None
+) -> raft.Replicator:
+    """Return the engine of a member that takes its whole journal as committed."""
+    before = Index(journal.first_index - 1)
+    entries = (raft.Entry(*each) for each in journal.read(journal.first_index, journal.last_index))
+    base = (before, journal.term_at(before))
+    return engine_alone(member, bounds, base=base, entries=entries, make=make)
 
 
 def _reserve(where: Directory) -> Reserve:

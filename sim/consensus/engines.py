@@ -20,9 +20,9 @@ from core.model.settings import NodeConfig
 from net.event_loop.forwarding import may_be_forwarded
 from net.peers.limits import CALL_MS
 from net.raft import messages, pysyncobj
+from net.raft.alone import engine_alone
 from net.raft.backlog import StoredLog
 from net.raft.engine import RaftEngine
-from net.raft.local import LocalEngine
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from sim.client_wire.words import peer_url
@@ -63,7 +63,7 @@ def engine_of(
     """
     match options.engine:
         case "local":
-            return LocalEngine(member_id, bounds)
+            return engine_alone(member_id, bounds, base=base, entries=entries)
         case "raft" | "pysyncobj":
             is_new = bounds.last_index <= 1 and not bounds.applied_index
             config = RaftConfig(

@@ -131,11 +131,12 @@ class ManualLoop:
         *,
         maintenance: Maintenance | None = None,
         peers: Peers | None = None,
+        inbox: Inbox | None = None,
         is_quick: Callable[[], bool] = bool,
     ) -> None:
         self.driver = driver
         self.host = ManualHost(driver, is_quick)
-        self.inbox = Inbox() if maintenance is None else maintenance.inbox
+        self.inbox = (inbox or Inbox()) if maintenance is None else maintenance.inbox
         self.recorder = Recorder(maintenance)
         self._loop = MemberLoop(driver, self.host, self.inbox, self.recorder, peers)
 

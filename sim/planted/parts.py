@@ -23,7 +23,7 @@ from net.etcd.maintenance import Maintenance, _Sending
 from net.journal import Journal, recovery
 from net.peers.connection import PeerConnection
 from net.peers.mesh import Mesh
-from net.raft.local import LocalEngine
+from net.raft.engine import RaftEngine
 from net.raft.log import RaftLog
 from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
 from net.raft.votes import Votes
@@ -78,12 +78,12 @@ def repeated_entries_truncate_the_log() -> Generator[None]:
 @_found_by("alone")
 def single_members_keep_their_journal() -> Generator[None]:
     """A single member never drops the entries that its store has."""
-    step = LocalEngine.step
+    step = RaftEngine.step
 
-    def hoarding(engine: LocalEngine, now_ms: int, given: Sequence[RaftInput]) -> RaftOutput:
+    def hoarding(engine: RaftEngine, now_ms: int, given: Sequence[RaftInput]) -> RaftOutput:
         return step(engine, now_ms, [each for each in given if type(each) is not SnapshotTaken])
 
-    with swapped(LocalEngine, "step", hoarding):
+    with swapped(RaftEngine, "step", hoarding):
         yield
 
 

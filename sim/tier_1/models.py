@@ -162,6 +162,10 @@ class JournalModel:
         del self._unsynced[:count]
         self._synced = max(self._synced, upto)
 
+    def sync(self) -> None:
+        """Make all batches durable at once."""
+        self.synced(self._appended)
+
     def truncate_from(self, index: int) -> None:
         """Remove the packs from an index on. This becomes durable with the next batch."""
         if index <= self._last_index:

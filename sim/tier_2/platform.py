@@ -102,7 +102,7 @@ class SimSync:
     """Simulates the sync thread, `net.transport.syncer.Syncer`."""
 
     def __init__(self, ground: "SimPlatform", sync: Callable[[], object], wake: Callable[[], None]):
-        self._ground = ground
+        self._platform = ground
         self._sync = sync
         self._wake = wake
         self._wanted = self._durable = self._told = -1
@@ -117,10 +117,10 @@ class SimSync:
 
     def here(self, position: int) -> bool:
         """Sync at once, as on a fast disk. Returns False if it must be done by `request`."""
-        ground = self._ground
-        if self._is_running or self._failure is not None or ground.chance.random() < 0.5:
+        platform = self._platform
+        if self._is_running or self._failure is not None or platform.chance.random() < 0.5:
             return False
-        if ground.traits.slow_us or ground.traits.is_hanging:
+        if platform.traits.slow_us or platform.traits.is_hanging:
             return False
         assert position >= self._wanted, "a sync position decreased"
         self._wanted = position
@@ -148,13 +148,13 @@ class SimSync:
 
     def _begin(self) -> None:
         self._is_running = True
-        ground = self._ground
+        platform = self._platform
         position = self._wanted
-        done = self._run() if ground.chance.random() < 0.5 else None
-        ground.later(ground.sync_delay_us(), partial(self._finish, position, done))
+        done = self._run() if platform.chance.random() < 0.5 else None
+        platform.later(platform.sync_delay_us(), partial(self._finish, position, done))
 
     def _run(self) -> outcome.Maybe[object]:
-        self._ground.life.enter()
+        self._platform.life.enter()
         return outcome.capture(self._sync)
 
     def _finish(self, position: int, done: outcome.Maybe[object] | None) -> None:
@@ -173,7 +173,7 @@ class SimJobs:
     """Simulates the jobs thread, `net.transport.syncer.Jobs`. Jobs run one after another."""
 
     def __init__(self, ground: "SimPlatform", wake: Callable[[], None]) -> None:
-        self._ground = ground
+        self._platform = ground
         self._wake = wake
         self._queue: deque[Callable[[], Callable[[], None]]] = deque()
         self._finished: deque[Callable[[], None]] = deque()
@@ -181,7 +181,7 @@ class SimJobs:
 
     def submit(self, job: Callable[[], T], done: Callable[[outcome.Maybe[T]], None]) -> None:
         def perform() -> Callable[[], None]:
-            self._ground.life.enter()
+            self._platform.life.enter()
             return partial(done, outcome.capture(job))
 
         self._queue.append(perform)
@@ -202,12 +202,12 @@ class SimJobs:
 
     def _begin(self) -> None:
         self._is_running = True
-        self._ground.later(self._ground.job_delay_us() // 2, self._work)
+        self._platform.later(self._platform.job_delay_us() // 2, self._work)
 
     def _work(self) -> None:
         # `close` may have run the job meanwhile.
         done = self._queue.popleft()() if self._queue else None
-        self._ground.later(self._ground.job_delay_us() // 2, partial(self._finish, done))
+        self._platform.later(self._platform.job_delay_us() // 2, partial(self._finish, done))
 
     def _finish(self, done: Callable[[], None] | None) -> None:
         self._is_running = False

@@ -19,7 +19,7 @@ from net.event_loop.driver import NO_HOOKS, Driver, DriverInput, Io
 from net.event_loop.store_buffer import Pace
 from net.journal import Frame, Journal
 from net.observe.metrics import Metrics
-from net.raft.local import LocalEngine
+from net.raft.alone import engine_alone
 from net.raft.replicator import LogBounds, Replicator
 from sim.environment.disk import DiskFaults, SimDisk
 from sim.environment.manual_loop import ManualLoop
@@ -87,7 +87,7 @@ class DriverWorld:
         self.directory = directory
         self.now_ms = 0
         self.node = Node(State(), config)
-        engine = engine or LocalEngine(1, LogBounds())
+        engine = engine or engine_alone(1, LogBounds())
         store = new_store(str(directory))
         self.driver = Driver(
             self.node,

@@ -32,6 +32,7 @@ class UserWorld(WireWorld):
             SILENT,
             bits=self._bits,
             bcrypt_cost=4,
+            inbox=self._loop.inbox,
         )
         self._drawn = 0
 
@@ -42,19 +43,13 @@ class UserWorld(WireWorld):
     def _settle(self) -> None:
         auth = self._auth
         while True:
+            self._loop.inbox.jobs.extend(auth.passwords.take())
+            self._take_turns()
             enabled = self.node.state.auth.enabled
             self._services.users.credentials = auth.credentials if enabled else None
-            super()._settle()
-            jobs, inputs = auth.passwords.take(), auth.inputs
-            auth.inputs = []
-            for job, then in jobs:
-                then(job.run())
-            for given in inputs:
-                self._step(given)  # type: ignore[arg-type]  # the service gives the core's alone
-            self._perform(self.node.begin_reads())
-            if not (jobs or inputs):
-                return
             # A login after wrong passwords waits.
             if (due_ms := auth.due_ms) is not None:
-                self.pass_time(due_ms)
+                self.now_ms = self._services.now_ms = max(due_ms, self.now_ms)
                 auth.tick(self.now_ms)
+            elif not auth.passwords.jobs:
+                return

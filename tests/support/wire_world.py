@@ -1,7 +1,7 @@
 """A member without sockets, disk or threads, used by etcd's messages.
 
-Services, node and encoder are the shipped ones. Proposals are committed and reads confirmed at
-once, and long work is finished before the next request. It has the methods of
+Services, loop, core and encoder are the shipped ones, on the simulator's model of a disk. Syncs end
+at once, and long work is finished before the next request. It has the methods of
 `tests.differential.endpoint.Endpoint`.
 """
 
@@ -12,18 +12,20 @@ from google.protobuf import descriptor_pool
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
-from core.events.effects import Effect, Notify, Propose, ReadIndex, Reply
-from core.events.inputs import Committed, Elected, Input, ReadReady, Ticked
-from core.model.codec import decode_pack, encode_pack
 from core.model.errors import UNIMPLEMENTED, Failure
 from core.mvcc.state import State
 from core.node import Node, NodeConfig
-from net.etcd.calls import AnyConnection, AnyStream, Call, WatchCall
+from net.etcd.calls import AnyConnection, AnyStream, Call
 from net.etcd.encode import Encoder
 from net.etcd.services import Administration, Method, Services
+from net.event_loop.driver import Driver
 from net.http2.stream import Kind
 from net.observe.metrics import Metrics
 from net.pb import rpc_pb2
+from net.raft.alone import engine_alone
+from net.raft.replicator import LogBounds
+from sim.environment.manual_loop import ManualLoop
+from sim.tier_1.models import JournalModel, LogImage, Rows, StoreModel
 from tests.differential.endpoint import Receiver
 from tests.differential.trace import Refused
 
@@ -98,9 +100,13 @@ class WireWorld:
         )
         self.node = Node(State(), config)
         self.now_ms = 0
+        journal, store = JournalModel(LogImage()), StoreModel(Rows(), 1)
+        driver = Driver(self.node, engine_alone(1, LogBounds()), journal, store, Metrics())
+        self._loop = ManualLoop(driver, is_quick=lambda: True)
         self._services = make(
-            Metrics(), administration or NoMember(), txn_ops_max=128, watch_jitter_ms_max=0
-        )
+            driver.metrics, administration or NoMember(),
+            txn_ops_max=128, watch_jitter_ms_max=0, inbox=self._loop.inbox,
+        )  # fmt: skip
         self._encoder = Encoder(cluster_id=1, member_id=1)
         self._methods = {
             path.rsplit(b"/", 1)[1].decode(): found
@@ -110,9 +116,7 @@ class WireWorld:
         self.token = ""
         """The client's, in the metadata of its calls."""
         self._watch_streams: dict[int, WireStream] = {}
-        self._log_index = 0
-        self._step(Elected(1))
-        self._step(Ticked(0))
+        self._take_turns()
 
     # -- the verbs of an endpoint
 
@@ -187,40 +191,24 @@ class WireWorld:
         while self.now_ms < now_ms:
             self.now_ms = min(self.now_ms + TICK_MS, now_ms)
             self._services.now_ms = self.now_ms
-            self._step(Ticked(self.now_ms))
             self._settle()
 
     def _settle(self) -> None:
-        while self._services.inputs or self.node.has_work():
-            inputs, self._services.inputs = self._services.inputs, []
-            for given in inputs:
-                # Synced and JobDone are the driver's own; the services give neither.
-                self._step(cast(Input, given))
-            self._perform(self.node.begin_reads())
-            if self.node.has_work():
-                self._perform(self.node.work())
+        self._take_turns()
 
-    def _step(self, given: Input) -> None:
-        self._perform(self.node.step(given))
-
-    def _perform(self, effects: object) -> None:
-        for effect in cast(list[Effect], effects):
-            match effect:
-                case Propose(_, payload, _):
-                    self._log_index += 1
-                    pack = decode_pack(encode_pack([payload]))
-                    self._step(Committed(self._log_index, 1, pack))
-                case ReadIndex(number):
-                    self._step(ReadReady(number, self._log_index))
-                case Reply(token, answer):
-                    assert isinstance(token, Call)
-                    if not token.over:
-                        token.settle(self._encoder, answer)
-                case Notify(stream, message):
-                    assert isinstance(stream.token, WatchCall)
-                    stream.token.notify(self._encoder, message)
-                case _:
-                    pass
+    def _take_turns(self) -> None:
+        loop = self._loop
+        while True:
+            loop.driver._background.scrub_pace.quiet_at_ms = 0  # No time passes between requests.
+            io = loop.turn(self.now_ms)
+            for call, answer in io.replies:
+                if not call.over:
+                    call.settle(self._encoder, answer)
+            for stream, message in io.notices:
+                stream.token.notify(self._encoder, message)
+            loop.host.finish_all()
+            if not (io.busy or loop.host.has_results or loop.inbox.inputs or self.node.has_work()):
+                return
 
 
 def _answer_kind(path: str) -> type[Message]:

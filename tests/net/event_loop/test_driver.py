@@ -30,8 +30,8 @@ from net.event_loop.disk_space import DiskHooks
 from net.event_loop.driver import DriverInput, Io, JobDone
 from net.event_loop.proposals import decode_entry
 from net.event_loop.store_buffer import Pace
-from net.raft.local import LocalEngine
-from net.raft.replicator import Entry, RaftInput, RaftOutput
+from net.raft.engine import RaftEngine
+from net.raft.replicator import Entry, Persisted, RaftInput, RaftOutput
 from sim.environment.disk import DiskFaults
 from tests.support.driver_world import DriverWorld, put
 
@@ -82,24 +82,14 @@ def test_nothing_is_answered_before_it_is_durable(seed: int, tmp_path: Path) -> 
 def test_an_engine_that_does_not_wait_for_the_disk_is_seen(
     world: DriverWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    append = LocalEngine._append
-    done: list[Entry] = []
+    step = RaftEngine.step
 
-    def hasty(engine: LocalEngine, entries: list[Entry], *rest: object) -> object:
-        persist = append(engine, entries, *rest)  # type: ignore[arg-type]  # as it was called
-        done.extend(engine._durable(persist.sequence))
-        return persist
-
-    step = LocalEngine.step
-
-    def stepped(engine: LocalEngine, now_ms: int, inputs: Sequence[RaftInput]) -> RaftOutput:
+    def hasty(engine: RaftEngine, now_ms: int, inputs: Sequence[RaftInput]) -> RaftOutput:
         out = step(engine, now_ms, inputs)
-        hurried = [*out.apply, *done]
-        done.clear()
-        return out._replace(apply=hurried)
+        early = step(engine, now_ms, [Persisted(each.sequence) for each in out.persist])
+        return out._replace(apply=[*out.apply, *early.apply])
 
-    monkeypatch.setattr(LocalEngine, "_append", hasty)
-    monkeypatch.setattr(LocalEngine, "step", stepped)
+    monkeypatch.setattr(RaftEngine, "step", hasty)
     with pytest.raises(AssertionError, match="INV-REPLY-AFTER-PERSIST"):
         live(world, Random(0))
 

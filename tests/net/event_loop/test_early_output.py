@@ -24,8 +24,7 @@ def test_a_put_is_no_news_and_a_compaction_is(world) -> None:
 
 def test_an_election_is_news(tmp_path) -> None:
     world = DriverWorld(tmp_path)
-    world.turn()
-    assert (world.synced().has_news, world.driver.engine.role.is_leader) == (True, True)
+    assert (world.turn().has_news, world.driver.engine.role.is_leader) == (True, True)
     world.close()
 
 

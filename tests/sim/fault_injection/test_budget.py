@@ -1,6 +1,6 @@
 """A member that lost data counts against the quorum until it has joined again."""
 
-from net.raft.local import LocalEngine
+from net.raft.alone import engine_alone
 from net.raft.replicator import Entry, LogBounds
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.machines import Machines
@@ -18,7 +18,7 @@ def test_an_old_copy_with_the_whole_log_counts_until_the_member_has_a_later_entr
         world, lambda member, entry: entry in disks[member], lambda change: None, dict(voters)
     )
     truth.entries.append(FIRST)
-    truth.engines[1] = LocalEngine(1, LogBounds())
+    truth.engines[1] = engine_alone(1, LogBounds())
     machines = Machines(world, 3, 0, start=lambda machine: None, stop=lambda machine: None)
     budget = Budget(truth, machines, 3, lambda: [voters])
 
@@ -31,5 +31,5 @@ def test_an_old_copy_with_the_whole_log_counts_until_the_member_has_a_later_entr
     disks[1].add(SECOND)
     assert not budget.allows(1), "the copy may have had the entry before it was committed"
 
-    truth.engines[1] = LocalEngine(1, LogBounds(last_index=2, last_term=1, applied_index=2))
+    truth.engines[1] = engine_alone(1, LogBounds(last_index=2, last_term=1), base=(2, 1))
     assert budget.allows(1)

@@ -1,7 +1,7 @@
-"""The engine for a single-member cluster: an entry is committed once it is durable here.
+"""The single-member engine of releases 0.1.0 and 0.1.1; Trine now uses `net.raft.alone`.
 
-It writes the log format that the Raft engine reads: at each start a new term with a vote for
-itself, an empty pack as the first entry of the term, then packs with ascending indexes.
+An entry is committed once it is durable. At each start it writes a new term with a vote for itself,
+an empty pack as the first entry of the term, then packs with ascending indexes.
 """
 
 from collections import deque

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 import pytest
 from attrs import frozen
 
-from net.raft.local import LocalEngine
 from net.raft.replicator import (
     NOTHING,
     Change,
@@ -27,6 +26,7 @@ from net.raft.replicator import (
     Tick,
     Transfer,
 )
+from net.retired.local import LocalEngine
 
 ME = 5
 
