@@ -48,6 +48,8 @@ class _Read:
     streamed: list[Version] = field(factory=list[Version], repr=False)
     chunk_keys: int = limits.STREAM_FIRST_CHUNK_KEYS
     is_blocked: bool = False
+    compacted: int = field(default=0, repr=False)
+    """For a hash: the compact revision when it began."""
 
 
 class KeysFuzzer(CoreFuzzer):
@@ -190,7 +192,8 @@ class KeysFuzzer(CoreFuzzer):
 
     def _hash(self) -> None:
         request = pb.HashKVRequest(revision=self.pick(0, self._draw.revision()))
-        self._begin(_Read(request, self.state.revision), None, ops.HashKv(request.revision))
+        read = _Read(request, self.state.revision, compacted=self._history.compacted)
+        self._begin(read, None, ops.HashKv(request.revision))
 
     def _begin(self, read: _Read, refusal: Failure | None, query: ops.Query) -> Sequence[Effect]:
         self._reads.append(read)
@@ -249,7 +252,9 @@ class KeysFuzzer(CoreFuzzer):
         due: Callable[[], Message] = partial(oracle.call, "", request)
         if isinstance(request, pb.HashKVRequest):
             if not isinstance(answer, Failure):
-                due = partial(oracle.hash_kv, pb.HashKVRequest(revision=max(revision, compacted)))
+                if compacted != read.compacted:  # A compaction starts the hash again.
+                    revision = max(revision, compacted)
+                due = partial(oracle.hash_kv, pb.HashKVRequest(revision=revision))
         elif read.whole is not None and (isinstance(answer, Failure) or not request.count_only):
             if not (answer == COMPACTED and revision < compacted):
                 self._compare(answer, read.whole)
