@@ -30,6 +30,13 @@ def test_a_term_for_index_zero_is_rejected_and_ends_no_member():
     assert answers(follower(), AppendEntries(2, 0, 2, 1, 7, ())) == [(2, 0, True, 7, 0)]
 
 
+def test_a_message_without_entries_is_answered_only_with_news_or_after_half_a_heartbeat():
+    engine = follower()
+    sent = [(0, 1, 3), (1, 1, 3), (2, 2, 3), (51, 2, 3), (52, 2, 3)]
+    found = [answers(engine, AppendEntries(term, at, 1, 1, 7, ()), ms) for ms, term, at in sent]
+    assert [len(each) for each in found] == [1, 0, 1, 0, 1]
+
+
 def test_entries_in_the_space_of_the_reserve_are_acknowledged():
     engine = follower()
     engine.step(0, [raft.DiskRoom(writes=False), raft.DiskRoom(writes=True)])
