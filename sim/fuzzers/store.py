@@ -227,6 +227,12 @@ class StoreFuzzer(DiskFuzzer):
             self._buffer.flush_some(self._store, 0)
 
     def _checkpoint(self) -> None:
+        self._make_durable()
+        if self.flag("crash after a sync", 0.1):  # The next sync would make a wrong report true.
+            self.note("-> index", self._durable, "is durable")
+            self.crash()
+
+    def _make_durable(self) -> None:
         store, truncates = self._store, self.odds(0.5)
         if self.odds(0.4):
             self._durable = max(self._durable, store.durable_applied())
