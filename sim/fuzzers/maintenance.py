@@ -184,12 +184,10 @@ class MaintenanceFuzzer(Fuzzer):
         passes = 2 * (self._faults is _Faults.ROT)
         verified = [each.metrics.verifications_total + passes for each in self._drivers()]
         await self._pass(2 * RELOAD_MS * bool(self._options.key_rotation_ms))
-        for _ in range(_REST_MS // 100):
-            if not (left := next(self._left_over(verified), "")):
-                break
+        end_us = self._world.now_us + _REST_MS * 1000
+        while left := next(self._left_over(verified), ""):
+            assert self._world.now_us < end_us, f"long after the last job {left}"
             await self._pass(100)
-        else:
-            raise AssertionError(f"long after the last job {left}")
         self._cluster.audit_stores()
         for machine in self._cluster.machines:
             machine.traits.keys = evolve(machine.traits.keys, kept_from_ms=healed_ms)
