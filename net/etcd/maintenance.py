@@ -6,6 +6,7 @@ backup and streams it with backpressure. The repair of a damaged store switches 
 """
 
 import re
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -66,6 +67,11 @@ SNAPSHOT_PIECES = 8
 SNAPSHOT_PACE_MS = 3
 """The pause after that many pieces: 87 MB/s at most. Without it a busy machine deschedules the
 member more often, and the p99 of puts rises from 17 to 90 ms."""
+SNAPSHOTS_WRITTEN_MAX = 2
+"""Snapshots that are written at a time, each by a process of its own. Further calls wait."""
+SNAPSHOTS_SENT_MAX = 8
+"""Snapshots that are sent at a time, each from a copy on the disk. A further one ends the slowest
+transfer, so that clients that do not read can neither fill the disk nor prevent a backup."""
 DIGEST_BYTES = 32
 BUILD_HEADER = b"trine-build"
 """Metadata of a Status call: the answer then names Trine's build too. Others get etcd's fields."""
@@ -76,6 +82,9 @@ _STORE_BEHIND = Failure(
     UNAVAILABLE,
     "etcdserver: the store lacks the newest writes; close any program that locks it, "
     "and try the snapshot again",
+)
+_DISPLACED = Failure(
+    UNAVAILABLE, "etcdserver: too many snapshots are being sent; try the snapshot again"
 )
 _DAMAGED = Failure(
     UNAVAILABLE,
@@ -170,6 +179,9 @@ class Maintenance:
         self._saving = saving or (save_in_subprocess if is_real(vfs) else save_in_process)
         self._unfinished: list[IncrementalJob[Backup | SavingFailed]] = []
         """Snapshots that are being written."""
+        self._snapshot_calls: deque[StreamCall] = deque()
+        """Calls that wait until fewer snapshots are being written."""
+        self._writing_paths: set[str] = set()
         self._sending: dict[Call, _Sending] = {}
         self._defragmenting: list[Call] = []
         self._snapshots = 0
@@ -207,7 +219,8 @@ class Maintenance:
         """Maintenance.Snapshot."""
         pb.SnapshotRequest.FromString(message)
         assert isinstance(call, StreamCall), "INV-STREAM-STATE"
-        self._snapshot(call)
+        self._snapshot_calls.append(call)
+        self._begin_snapshots()
 
     def serve_auth(self, name: str, call: Call, message: bytes) -> None:
         """Start a request of the service Auth."""
@@ -470,6 +483,11 @@ class Maintenance:
     # Snapshot.
 
     @vital
+    def _begin_snapshots(self) -> None:
+        while self._snapshot_calls and len(self._writing_paths) < SNAPSHOTS_WRITTEN_MAX:
+            if not (call := self._snapshot_calls.popleft()).over:
+                self._snapshot(call)
+
     def _snapshot(self, call: StreamCall) -> None:
         driver = self._driver
         if driver.store.damage is not None:
@@ -488,10 +506,11 @@ class Maintenance:
         self._snapshots += 1
         path = f"{self._directory}/snapshot-{self._snapshots}.tmp"
         self._delete(path)
+        self._writing_paths.add(path)
         store = driver.store
         if call.stream.headers.get(FORMAT_HEADER) == SQLITE_FORMAT:
             job = Job("snapshot", lambda: store.backup(path))
-            self.jobs.append((job, lambda result: self._saved(call, path, result, "")))
+            self.jobs.append((job, lambda result: self._written(call, path, result, "")))
             return
         work = IncrementalJob(self._saving(store, self._disk, path))
         self._unfinished.append(work)
@@ -508,12 +527,22 @@ class Maintenance:
                 return
             self._unfinished.remove(work)
             if result is False:
-                self.jobs.append((Job("free", work.close), lambda _: self._delete(path)))
+                self.jobs.append((Job("free", work.close), lambda _: self._abandoned(path)))
                 return
             made = work.result if result is True else result
-            self._saved(call, path, made, STORAGE_VERSION)
+            self._written(call, path, made, STORAGE_VERSION)
 
         self.jobs.append((Job("snapshot", work.step), stepped))
+
+    def _abandoned(self, path: str) -> None:
+        self._delete(path)
+        self._writing_paths.remove(path)
+        self._begin_snapshots()
+
+    def _written(self, call: StreamCall, path: str, result: object, version: str) -> None:
+        self._writing_paths.remove(path)
+        self._saved(call, path, result, version)
+        self._begin_snapshots()
 
     def _saved(self, call: StreamCall, path: str, result: object, version: str) -> None:
         if not isinstance(result, Backup):
@@ -543,6 +572,10 @@ class Maintenance:
         if call.over:
             self._discard(sending)
             return
+        if len(self._sending) >= SNAPSHOTS_SENT_MAX:
+            slowest = max(self._sending, key=attrgetter("stream.queued_bytes"))
+            self._discard(self._sending.pop(slowest))
+            slowest.fail(_DISPLACED)
         self._log.info("sending database snapshot to client", total_bytes=result.size_bytes)
         self._sending[call] = sending
 

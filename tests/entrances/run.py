@@ -65,8 +65,9 @@ def run(options: Options, tally: Tally, tell: Callable[[str], None]) -> None:
 
     while goes_on():
         # The path of a socket file has 107 bytes at most, so the directory is a short one.
-        with tempfile.TemporaryDirectory(prefix="entrances-") as directory:
-            _run_cluster(options, Path(directory) / "c", tally, goes_on, progress)
+        # A process that writes a snapshot may outlive its killed member for a moment.
+        with tempfile.TemporaryDirectory(prefix="entrances-", ignore_cleanup_errors=True) as home:
+            _run_cluster(options, Path(home) / "c", tally, goes_on, progress)
 
 
 def _run_cluster(

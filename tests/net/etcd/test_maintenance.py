@@ -17,6 +17,7 @@ from net.backup import snapshot
 from net.backup.saving import Saving, SavingFailed, save_in_process
 from net.backup.snapshot import restore
 from net.disk import Disk, DiskFull, RealDisk
+from net.etcd import maintenance
 from net.etcd.maintenance import (
     BUILD_HEADER,
     DIGEST_BYTES,
@@ -225,6 +226,44 @@ def test_a_snapshot_whose_client_does_not_read_leaves_no_file(
         world.settle(6)
         assert list(tmp_path.glob("*.tmp")) == []
     assert not world.maintenance.is_sending
+
+
+def test_many_snapshots_are_written_two_at_a_time_and_those_of_clients_that_left_never(
+    world: GrpcWorld,
+) -> None:
+    writing, at_once = set(), []
+
+    def counting(store: Store, disk: Disk, path: str) -> Steps[Backup | SavingFailed]:
+        writing.add(path)
+        at_once.append(len(writing))
+        yield from [None] * 10
+        writing.remove(path)
+        return (yield from save_in_process(store, disk, path))
+
+    world.maintenance._saving = counting
+    client = world.connect()
+    streams = [client.begin(MAINTENANCE + "Snapshot") for _ in range(6)]
+    for stream in streams:
+        client.send(stream, pb.SnapshotRequest(), ended=True)
+    world.turn()
+    client.reset(streams.pop(4))
+    world.settle(100)
+    assert (len(at_once), max(at_once)) == (5, 2)
+    assert [client.streams[each].status for each in streams] == [(0, "")] * 5
+
+
+def test_snapshots_that_are_not_read_give_way_to_a_new_one(
+    world: GrpcWorld, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(maintenance, "SNAPSHOT_QUEUE_BYTES_MAX", 1)
+    world.maintenance._saving = save_in_process
+    for _ in range(12):
+        world.connect(1000).ask(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
+        world.settle()
+    assert len(list(tmp_path.glob("*.tmp"))) == 8
+    heard = world.connect().ask(MAINTENANCE + "Snapshot", pb.SnapshotRequest())
+    world.settle(30)
+    assert heard.status == (0, "")
 
 
 def test_a_snapshot_is_refused_while_the_store_is_rewritten(world: GrpcWorld) -> None:
