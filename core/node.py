@@ -390,7 +390,8 @@ class Node:
         if due is not None:
             due += self.now_ms
         members_ms = self.membership.next_due_ms(self.state, self.leading_term)
-        for other in (self.hub.next_tick_ms, self._timeouts.next_due_ms(), members_ms):
+        rest_ms = self.now_ms + 1 if self.commands.admission.needs_ticks() else None
+        for other in (self.hub.next_tick_ms, self._timeouts.next_due_ms(), members_ms, rest_ms):
             if other is not None and (due is None or other < due):
                 due = other
         return due

@@ -140,6 +140,10 @@ class Admission:
             return False
         return self.writes.is_due() or self.reads.is_due()
 
+    def needs_ticks(self) -> bool:
+        """Whether a queue counts ticks, so that the next one is due as soon as it may come."""
+        return self.writes.needs_ticks() or self.reads.needs_ticks()
+
     def tick(self, now_ms: int) -> list[Reply]:
         """Count one tick of each queue's rest; return the `refusals`."""
         self.writes.tick()

@@ -80,8 +80,13 @@ class Pacer(Generic[R]):
             yield self._dequeued(self.line.popleft())
         self._is_releasing = False
 
+    def needs_ticks(self) -> bool:
+        """Whether it rests, or may have to soon. An idle member must skip no tick then."""
+        return bool(self._rest_ticks) or self._proposed_work >= LONG_WORK_MIN
+
     def tick(self) -> None:
         """Count one tick of the rest after a long request."""
+        self._forget_ended()
         self._rest_ticks = max(0, self._rest_ticks - 1)
 
     def refusals(self, now_ms: int) -> Iterator[Reply]:
@@ -97,11 +102,15 @@ class Pacer(Generic[R]):
         return postponed.request
 
     def _has_room(self, turn_work: int) -> bool:
+        self._forget_ended()
+        return not self._rest_ticks and max(turn_work, self._proposed_work) < TURN_WORK_MAX
+
+    def _forget_ended(self) -> None:
+        """Stop counting the proposals that have an outcome, once their work matters."""
         if self._proposed_work >= TURN_WORK_MAX:
             for sequence in [each for each in self.proposed if each not in self._waiting]:
                 self._proposed_work -= (work := self.proposed.pop(sequence))
                 self._rest_after(work)
-        return not self._rest_ticks and max(turn_work, self._proposed_work) < TURN_WORK_MAX
 
     def _rest_after(self, work: int) -> None:
         if work >= LONG_WORK_MIN:

@@ -130,6 +130,30 @@ def test_after_a_long_write_the_next_waits_for_a_whole_tick(
     assert (due, world.outcome(world.node.work())) == ([False, False, True], PROPOSED)
 
 
+def test_a_member_that_rests_skips_no_tick(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pacing, "LONG_WORK_MIN", 200)
+    read, node = Txn((EVERY, EVERY), (Range(b"k0001", serializable=True),), ()), world.node
+    node.step(QueryReceived(0, read))
+    due = [node.next_due_ms() == node.now_ms + 1]
+    for now_ms in (1_000, 1_050):
+        node.step(Ticked(now_ms))
+        due.append(node.next_due_ms() == now_ms + 1)
+    assert due == [True, True, False]
+
+
+def test_the_rest_after_a_long_write_passes_while_no_request_waits(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pacing, "LONG_WORK_MIN", 200)
+    write, node = Txn((EVERY, EVERY), (Put(b"a"),), ()), world.node
+    assert world.offer(write) == PROPOSED
+    world.commit()
+    is_tick_due = node.next_due_ms() == node.now_ms + 1
+    for now_ms in (1_000, 1_050):
+        node.step(Ticked(now_ms))
+    assert (world.offer(write), is_tick_due) == (PROPOSED, True)
+
+
 def test_a_proposal_that_is_lost_makes_room(world: World) -> None:
     offer_all(world, KEEP, 3)
     world.node.step(Lost([world.proposals[1].sequence]))
