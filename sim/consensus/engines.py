@@ -3,11 +3,13 @@
 The perfect log has no elections: its ledger chooses leaders, and checks the log. Raft engines elect
 their own leaders, and `raft_checker` checks them.
 
+"local" is Raft as a member without a peer URL runs it.
+
     engine     members    leaders chosen by   checked by
     perfect    any        the ledger          the ledger
-    raft       any        the engine          `Truth`
-    pysyncobj  any        the engine          `Truth`
-    local      one        -                   its own journal
+    raft       any        the engine          `RaftChecker`
+    pysyncobj  any        the engine          `RaftChecker`
+    local      one        the engine          its own journal
 """
 
 from collections.abc import Callable, Sequence

@@ -48,7 +48,7 @@ class Options:
 
     members: int = 3
     engine: str = "perfect"
-    """"perfect", "local" (one member), or an engine of `RAFT_ENGINES`."""
+    """"perfect", "local" (one member, without a peer URL), or an engine of `RAFT_ENGINES`."""
     spares: int = 0
     """Machines that are not members at first; membership changes add them."""
     voters: int = 0
