@@ -5,6 +5,7 @@ Each seed runs several lives on one disk; `world.World.check` says what must hol
 """
 
 import pytest
+from attrs import evolve
 
 from sim.environment.disk import DiskFaults
 from tests.crash.planted import Plant, answers_before_sync, drops_early, switches_early
@@ -80,5 +81,27 @@ def test_dropping_the_journal_before_the_store_is_durable_turns_it_red() -> None
     assert reds(range(60), drops_early)
 
 
+def survives_a_switch(seed: int, plant: Plant | None) -> bool:
+    """Whether all is there after a loss of power in the turn that switches to a new store."""
+    world = World(seed, plant, modes=("subset",))
+    world.shape = evolve(world.shape, inline_sync=0.0)
+    try:
+        member = world.start()
+        world.serve(member, 5)
+        world.settle(member)
+        generation = member.driver.store.generation
+        member.maintain("Defragment")
+        while member.driver.store.generation == generation:
+            world.turn(member)
+        world.crash()
+        world.start()
+    except Broken:
+        return False
+    finally:
+        world.end()
+    return True
+
+
 def test_switching_stores_before_the_journal_says_so_turns_it_red() -> None:
-    assert reds(range(100, 125), switches_early)
+    assert all(survives_a_switch(seed, None) for seed in range(8))
+    assert not all(survives_a_switch(seed, switches_early) for seed in range(16))

@@ -112,7 +112,8 @@ class World:
             reserve_bytes=segment_bytes,
             sync_delay=chance.choice((0.0, 0.3, 0.8)),
             job_delay=chance.choice((0.0, 0.5, 0.9)),
-            inline_sync=(0.0, 0.5, 1.0)[self.seed % 3],
+            # A planted bug needs time between a write and its sync.
+            inline_sync=0.0 if self.plant else (0.0, 0.5, 1.0)[self.seed % 3],
         )
         self.workload = Workload(chance)
         self.hurry = chance.choice((0.3, 1.0, 3.0))
