@@ -121,6 +121,8 @@ def outcome_of(line: str | bytes) -> Outcome:
 
 def is_of_type(value: object, kind: object) -> bool:
     """Whether a value of JSON fits a type of this module's fields. Lists stand for tuples."""
+    if kind is Found:
+        return _has_fields(value, Found)
     origin, parts = get_origin(kind), get_args(kind)
     if origin is UnionType:
         return any(is_of_type(value, part) for part in parts)
@@ -132,7 +134,7 @@ def is_of_type(value: object, kind: object) -> bool:
         return type(value) is dict and (
             parts[1] is not int or all(type(each) is int for each in values.values())
         )
-    return _has_fields(value, Found) if kind is Found else type(value) is kind
+    return type(value) is kind
 
 
 def _found(values: dict[str, object]) -> Found:
