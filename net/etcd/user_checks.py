@@ -88,6 +88,8 @@ class UserChecks:
                 services.inputs.append(signed(QueryReceived(then, RootBarrier()), who))
             else:
                 method.begin(services, method, call, message)
+        elif method.rpc.answered_by:
+            method.begin(services, method, call, message)  # The service Auth adds the user itself.
         elif len(message) <= SHORT_TXN_BYTES_MAX or method.form is not Form.TXN:
             self._begin_signed(method, call, message, who)
         elif isinstance(who, Failure) or not who.name:
