@@ -37,6 +37,13 @@ KINDS: dict[str, tuple[type[Message], float]] = {
 WEIGHTS = [weight for _, weight in KINDS.values()]
 
 
+def is_of_unknown_type(request: rpc_pb2.AlarmRequest) -> bool:
+    """Unlike etcd, Trine raises only alarms that it knows, and disarms only what fits a byte."""
+    if request.action == request.ACTIVATE:
+        return request.alarm not in rpc_pb2.AlarmType.values()
+    return request.action == request.DEACTIVATE and not 0 <= request.alarm <= 255
+
+
 class Both:
     """A core and an oracle that get the same requests."""
 
@@ -46,6 +53,9 @@ class Both:
         self.streams = {0: Seen()}
 
     def ask(self, method: str, request: Message) -> None:
+        if method == "Alarm" and is_of_unknown_type(request):
+            assert self.world.call(method, request) == Refused(3, "etcdserver: unknown alarm type")
+            return
         expected = self.player.step(Call(method, request))
         answered = self.world.call(method, request)
         if isinstance(expected, Refused) and expected.code == Code.UNIMPLEMENTED:
