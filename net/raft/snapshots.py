@@ -24,7 +24,7 @@ class Snapshots:
     timer: ElectionTimer
     leader: Leader
     follower: Follower
-    _dropped_to: int
+    _dropped_to: int = field(alias="dropped_to")
     """Index up to which the journal was told to drop entries."""
     _stored_to: int = field(default=0, init=False)
     """Index up to which it could be, if it kept no backlog for a follower."""
