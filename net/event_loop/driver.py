@@ -163,8 +163,8 @@ class Driver:
         self._pass_requests(now_ms)
         if self._raft_inputs:
             self._step_engine(now_ms)
-        if self._outbox.asked:
-            self._outbox.tell(io)
+        if self._outbox.asked or self.node.failed:
+            self._review_replies()
         syncs = self.writer.syncs
         # Never twice in a row, and not after a full slice: the store would fall behind.
         self._skips_housekeeping = (
@@ -197,16 +197,14 @@ class Driver:
         self._step_engine(now_ms)
         # No further turn follows this sync, so submit waiting requests now.
         self._pass_requests(now_ms)
-        if self._outbox.asked:
-            self._outbox.tell(io)
+        if self._outbox.asked or self.node.failed:
+            self._review_replies()
         if syncs.waiting:
             syncs.ask(io, is_awaited=False)
 
     def end_turn(self, now_ms: int) -> None:
         """Do a slice of long work, write to the store, and say when the next turn is due."""
         io, node, background = self._io, self.node, self._background
-        if node.failed:
-            count_failed(self.metrics, node.failed)
         work_due_ms = NEVER_MS
         if self._skips_housekeeping:
             background.is_pending, work_due_ms = True, now_ms
@@ -359,6 +357,12 @@ class Driver:
         if sequences:
             self._perform(self.node.step(core_inputs.Refused(sequences, disk_full=False)), now_ms)
 
+    def _review_replies(self) -> None:
+        """Before answers leave: count failed proposals, and route answers to other members."""
+        count_failed(self.metrics, self.node.failed)
+        if self._outbox.asked:
+            self._outbox.tell(self._io)
+
     def _work(self, now_ms: int) -> int:
         """Do a slice of the core's long work, if one is due; return when the next one is."""
         effects, due_ms = self._background.run_slice(
@@ -366,8 +370,7 @@ class Driver:
         )
         if effects is not None:
             self._perform(effects, now_ms)
-            if self._outbox.asked:
-                self._outbox.tell(self._io)
+            self._review_replies()
         return due_ms
 
     # Time.

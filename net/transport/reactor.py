@@ -263,7 +263,11 @@ class Reactor:
         if self._fed or self._written or application.dirty:
             self.flush()
         if application.goes_on():
-            self._due_ms = now_ms
+            self.flush()
+            self._due_ms = application.turn(self._now_ms())
+            self.flush()
+            if application.goes_on():
+                self._due_ms = now_ms  # Connections are read before a third turn.
         if touched:
             self._sweeps.expect(now_ms)
         if self._stop_ms is not None and (now_ms >= self._stop_ms or not self._has_clients):
