@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from types import UnionType
 from typing import cast, get_args, get_origin
 
-from attrs import asdict, field, fields_dict, frozen
+from attrs import asdict, field, fields_dict, frozen, has
 
 from sim.histories.ops import Json
 
@@ -121,8 +121,8 @@ def outcome_of(line: str | bytes) -> Outcome:
 
 def is_of_type(value: object, kind: object) -> bool:
     """Whether a value of JSON fits a type of this module's fields. Lists stand for tuples."""
-    if kind is Found:
-        return _has_fields(value, Found)
+    if isinstance(kind, type) and has(kind):
+        return _has_fields(value, kind)
     origin, parts = get_origin(kind), get_args(kind)
     if origin is UnionType:
         return any(is_of_type(value, part) for part in parts)
