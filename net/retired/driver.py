@@ -81,10 +81,13 @@ def _hook(name: str) -> property:
 
 
 def _callback(name: str, default: Callable[[object], object]) -> property:
+    def current(self: Driver) -> object:
+        return vars(self).get(name, default)
+
     def change(self: Driver, callback: object) -> None:
         vars(self)[name] = callback
 
-    return property(lambda self: vars(self).get(name, default), change)
+    return property(current, change)
 
 
 clock_us = property(lambda self: self.writer.clock_us, _set_clock)
