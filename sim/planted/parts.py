@@ -19,7 +19,7 @@ from core.node import Node
 from core.requests.leader_requests import ForwardedRequests
 from core.requests.long_reads import LongReads
 from core.watch.hub import WatchHub
-from net.etcd.maintenance import Maintenance, _Sending
+from net.etcd import maintenance
 from net.journal import Journal, recovery
 from net.peers.connection import PeerConnection
 from net.peers.mesh import Mesh
@@ -219,13 +219,9 @@ def starts_leave_compacted_rows() -> Generator[None]:
 
 
 @_found_by("maintenance")
-def sent_backups_stay_on_disk() -> Generator[None]:
-    """The file of a snapshot for a client is closed, but never deleted."""
-
-    def closing(_maintenance: Maintenance, sending: _Sending) -> None:
-        sending.file.close()
-
-    with swapped(Maintenance, "_discard", closing):
+def deleted_copies_stay_open() -> Generator[None]:
+    """Sent snapshots and replaced stores are deleted but never closed, so they keep their space."""
+    with swapped(maintenance, "close_in_pieces", _nothing):
         yield
 
 
