@@ -77,8 +77,10 @@ TRANSITIONS: Final[Mapping[Space, Mapping[Event, Space]]] = {
 }
 """An event that a state does not list leaves it as it is."""
 
+FREE: Final = Space.FREE
+"""Each turn tests for it, and a global costs less than an attribute of an enum."""
+ALARMED: Final = (Space.AWAITING_RETRY, Space.ON_RESERVE)
 _WITH_ROOM: Final = (Space.FREE, Space.CATCHING_UP)
-_ALARMED: Final = (Space.AWAITING_RETRY, Space.ON_RESERVE)
 _RAISE_ALARM: Final = core_inputs.Refused((), disk_full=True)
 
 
@@ -132,7 +134,7 @@ class DiskSpace:
     @property
     def is_alarmed(self) -> bool:
         """Whether the cluster needs this full disk, so that refused writes fail with NOSPACE."""
-        return self.state in _ALARMED
+        return self.state in ALARMED
 
     @property
     def is_reserve_gone(self) -> bool:
@@ -141,7 +143,7 @@ class DiskSpace:
 
     def may_store(self) -> bool:
         """Whether the journal holds everything that the store would get: INV-LOG-COVERS-STATE."""
-        if self.state is Space.FREE:
+        if self.state is FREE:
             return True
         if self._node.state.applied_index > self._engine.durable_index:
             return False

@@ -38,7 +38,7 @@ from net.event_loop.apply_queue import ApplyQueue
 from net.event_loop.background import BackgroundWork
 from net.event_loop.counting import count_applied, count_facts, count_failed, count_reads
 from net.event_loop.disk_delay import DiskDelay
-from net.event_loop.disk_space import DiskHooks, DiskSpace
+from net.event_loop.disk_space import ALARMED, DiskHooks, DiskSpace
 from net.event_loop.driver_io import (
     RAFT,
     DriverInput as DriverInput,
@@ -477,11 +477,11 @@ class Driver:
         """Append the engine's writes; return the sequence number of the first refused one, or 0."""
         refused = 0
         for persist in writes:
-            was_on_reserve = self.space.is_alarmed
+            space_before = self.space.state
             if not self.writer.append_batch(persist, refused):
                 refused = refused or persist.sequence
                 # Once the reserve is used up too, only a shorter journal can make room.
-                droppable = self.store.durable_applied() if was_on_reserve else 0
+                droppable = self.store.durable_applied() if space_before in ALARMED else 0
                 self._raft_inputs.append(raft.PersistRefused(persist.sequence, droppable))
                 self._outbox.withdraw(persist.sequence)
         return refused

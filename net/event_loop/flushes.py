@@ -6,7 +6,7 @@ generation, and while a checkpoint empties its WAL. They stay in the journal and
 
 from net.disk import DiskFull
 from net.event_loop.checkpoints import Checkpoints
-from net.event_loop.disk_space import DiskSpace
+from net.event_loop.disk_space import FREE, DiskSpace
 from net.event_loop.driver_io import Job
 from net.event_loop.store_buffer import Pace, StoreBuffer
 from net.store.store import Store
@@ -42,8 +42,12 @@ class Flushes:
 
         Dead rows alone wait for `quiet_at_ms`, the next gap between requests.
         """
-        checkpoints = self.checkpoints
-        if not self._space.may_store() or self.is_held or checkpoints.is_emptying:
+        checkpoints, space = self.checkpoints, self._space
+        if (
+            not (space.state is FREE or space.may_store())
+            or self.is_held
+            or checkpoints.is_emptying
+        ):
             self.due_ms = None
             buffer.wait(now_ms)
             return None

@@ -46,8 +46,13 @@ class MemberLoop:
 
         An exception from it ends the member.
         """
-        driver, host = self.driver, self._host
-        inputs = self._collect(now_ms)
+        driver, host, peers, waiting = self.driver, self._host, self._peers, self.inbox.inputs
+        self._clients.begin_turn(now_ms)
+        batch, self._synced_batch = host.collect() or self._synced_batch, None
+        inputs: list[DriverInput] = [*waiting] if batch is None else [Synced(batch), *waiting]
+        waiting.clear()
+        if peers is not None:
+            inputs += peers.take(now_ms)
         self._began_us = host.now_us()
         io = driver.begin_turn(now_ms, inputs)
         if io.sync:
@@ -64,7 +69,7 @@ class MemberLoop:
             self._metric_updates.turn()
         for job in io.jobs:
             self._start_job(job, partial(self._report_job, job.kind))
-        if (peers := self._peers) is not None:
+        if peers is not None:
             if io.snapshots:
                 peers.send_snapshots(io.snapshots)
             if peers.jobs:
@@ -73,7 +78,7 @@ class MemberLoop:
                 due_ms = peers_ms
         if self.inbox.jobs:
             self._start_jobs(self.inbox.jobs)
-        if io.busy or self.inbox.inputs:
+        if io.busy or waiting:
             return now_ms
         return due_ms if due_ms < io.next_deadline_ms else io.next_deadline_ms
 
@@ -83,18 +88,6 @@ class MemberLoop:
             for part in (self._peers, self._clients, self._host):  # Closed in reverse order.
                 if part is not None:
                     ends.callback(part.close)
-
-    def _collect(self, now_ms: int) -> list[DriverInput]:
-        """Return the inputs of a turn."""
-        self._clients.begin_turn(now_ms)
-        batch = self._host.collect() or self._synced_batch
-        self._synced_batch = None
-        waiting = self.inbox.inputs
-        inputs = [*waiting] if batch is None else [Synced(batch), *waiting]
-        waiting.clear()
-        if self._peers is not None:
-            inputs += self._peers.take(now_ms)
-        return inputs
 
     def _sync(self, io: Io, now_ms: int) -> None:
         """Sync a lone batch inline if the host can; leave all else to a sync in the background.
