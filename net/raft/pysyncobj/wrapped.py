@@ -246,9 +246,11 @@ class PysyncobjDecisions:
         """Tell the library what each member holds, as far as it may count, and what comes next."""
         replica, leader = self._replica, self._leader
         others = [each for each in replica.membership.voters if each != replica.me]
+        # The library goes on counting a leader that removes itself; its copy must add nothing.
+        durable = replica.log.durable if replica.membership.votes(replica.me) else 0
         limit = self._limit = guards.countable(
             [leader.follower(each).match for each in others],
-            replica.log.durable,
+            max(durable, self._limit),
             replica.membership.majority,
         )
         for number, record in self._records.items():

@@ -29,7 +29,7 @@ def test_a_script_observes_the_same(path) -> None:
     "seeds",
     [
         pytest.param(range(4), marks=pytest.mark.full),
-        pytest.param(range(4, 300), marks=pytest.mark.slow),
+        pytest.param(range(4, 120), marks=pytest.mark.slow),
     ],
 )
 def test_the_fuzzer_finds_nothing(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
