@@ -171,7 +171,9 @@ class Leader:
         is_known = replica.now_ms < self._quorum_ms and membership.voters is self._checked_voters
         if not (is_known or self._check_quorum()):
             return False
-        if replica.log.last_index > replica.known_commit:
+        log = replica.log
+        reachable = log.durable if membership.only_member == replica.me else log.last_index
+        if reachable > replica.known_commit:
             self.advance_commit()
         for number, follower in self.progress.items():
             if follower.is_linked and (number in membership.members or number in self._leaving):
