@@ -252,6 +252,7 @@ def _body(command: Command) -> tuple[int, bytes]:
         case Noop():
             return _NOOP_KIND, b""
         case AuthenticatedCommand(user, auth_revision, inner):
+            assert type(inner) is not AuthenticatedCommand, "INV-CODEC-EXACT: it has two users"
             name, whole = user.encode(), encode((0, 0), inner)
             head = _USER.pack(auth_revision, len(name)) + name
             return _AUTHENTICATED_KIND, head + whole[:1] + whole[_HEAD.size :]

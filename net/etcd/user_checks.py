@@ -134,7 +134,10 @@ class UserChecks:
         method.begin(self._services, method, call, message)
         given, inputs[first:] = inputs[first:], []
         for each in given:
-            if isinstance(who, Failure):
+            if getattr(each, "token", None) is not call:
+                # A refusal lets a Lock call go on with its next request, which is signed already.
+                inputs.append(each)
+            elif isinstance(who, Failure):
                 call.fail(who)
             elif not who.name:
                 call.fail(USER_EMPTY)

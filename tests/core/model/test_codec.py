@@ -149,8 +149,11 @@ def test_what_is_usual_is_read_from_a_pack_as_it_is_alone(
 
 def test_a_command_of_two_users_is_refused() -> None:
     once = AuthenticatedCommand("ann", 1, Noop())
+    with pytest.raises(AssertionError, match="INV-CODEC-EXACT"):
+        encode(ProposalId(1, 2), AuthenticatedCommand("bob", 1, once))
+    data = encode(ProposalId(1, 2), once)
     with pytest.raises(CodecError, match="two users"):
-        decode(encode(ProposalId(1, 2), AuthenticatedCommand("bob", 1, once)))
+        decode(data[:-1] + data[:1] + data[17:])
 
 
 def test_members_tell_the_newest_kind_that_there_is() -> None:

@@ -9,6 +9,8 @@ import pytest
 from core.auth.commands import AuthEnable, Authenticate, UserAdd, UserGrantRole
 from core.events.inputs import Committed
 from core.model.codec import ProposalId, Proposed
+from core.model.members import MemberRole
+from core.mvcc.state import put_member
 from net.etcd.jwt_settings import JwtSettings
 from net.etcd.jwt_tokens import JwtTokens
 from net.observe.telemetry import Logger, Sink
@@ -21,6 +23,7 @@ from tests.support.grpc_world import (
     KV,
     LEASE,
     MAINTENANCE,
+    MEMBER,
     Client,
     GrpcWorld,
     put,
@@ -303,3 +306,22 @@ def test_a_signed_token_ends_with_its_password_and_its_user(
     assert refusals(bob) == {old}
     add(root, "bob", "second", "root")
     assert refusals(bob) == {old}
+
+
+def test_a_lock_that_is_refused_midway_gives_up_its_place_as_its_user(
+    world: GrpcWorld, root: Client
+) -> None:
+    """The member becomes a learner and refuses a read. The delete begins within that refusal."""
+    state = world.inner.node.state
+    root.call(KV + "Put", put(b"l/holder"))
+    waiter = root.begin("/v3lockpb.Lock/Lock")
+    root.send(waiter, lock_pb2.LockRequest(name=b"l"), ended=True)
+    world.settle(16)
+    root.send(
+        root.begin(KV + "DeleteRange"), rpc_pb2.DeleteRangeRequest(key=b"l/holder"), ended=True
+    )
+    put_member(state, MEMBER._replace(role=MemberRole.STAND_BY))
+    world.services.gate.is_learner = True
+    world.settle(16)
+    assert root.streams[waiter].status == (2, "etcdserver: rpc not supported for learner")
+    assert list(state.index.live) == []
