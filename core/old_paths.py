@@ -447,6 +447,10 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "net.etcd.cluster": {"Cluster.begin": "net.retired.services.begin_cluster"},
     "net.etcd.fast_decode": {"usual_put": "decode_put", "usual_txn": "decode_txn"},
     "net.etcd.maintenance": {"Maintenance.is_mute": "is_learner"},
+    "net.etcd.member_handle": {
+        "MemberHandle.when_removed": "net.retired.services.when_removed",
+        "MemberHandle.serve_doctor": "net.retired.services.serve_doctor",
+    },
     "net.etcd.passwords": {
         "BYTES_MAX": "net.passwords.BYTES_MAX",
         "COST_MAX": "net.passwords.COST_MAX",
@@ -640,6 +644,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "server.cluster.cluster_files": {"Bulletin": "ClusterFiles"},
     "server.http.control": {"Question": "OwnRequest"},
     "server.process.member_view": {"Presence": "MemberView", "Attendance": "ControlServices"},
+    "server.process.monitor": {"Monitor": "server.retired.monitor.Monitor"},
     "server.process.peering": {"has_company": "has_peers"},
     "server.process.platform": {"Ground": "Platform", "System": "OsPlatform"},
     "sim.batches.pool": {"Patience": "TimeLimits"},

@@ -91,6 +91,7 @@ OWNERS = {
         "server/http",
         "server/management",
         "server/process",
+        "server/retired",
         "server/trust",
         "sim/environment",
         "sim/tier_2",

@@ -20,7 +20,7 @@ from net.etcd.client_port import (
 from net.etcd.cluster import Cluster
 from net.etcd.encode import Encoder
 from net.etcd.frontend import Frontend
-from net.etcd.maintenance import DoctorRequest, Maintenance
+from net.etcd.maintenance import Maintenance
 from net.etcd.member_handle import MemberHandle
 from net.etcd.services import Services
 from net.event_loop.driver import Driver
@@ -117,11 +117,3 @@ class ClientPort(MemberHandle):
     def exchange(self, request: Http1Request, peer: PeerInfo) -> Http1Exchange | None:
         """Return what serves a request of the JSON gateway; None for any other."""
         return self._port.exchange(request, peer)
-
-    def when_removed(self, then: Callable[[], None]) -> None:
-        """Set the callback that ends this member after its removal from the cluster."""
-        self._maintenance.on_removed = then
-
-    def serve_doctor(self, begin: Callable[[DoctorRequest], None]) -> None:
-        """Set what answers the service Doctor."""
-        self._maintenance.doctor = begin

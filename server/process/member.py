@@ -34,7 +34,7 @@ from server.process.damaged_start import DamagedStarts
 from server.process.departures import Restart, next_start
 from server.process.disk_space import has_room
 from server.process.member_view import ControlServices
-from server.process.monitor import Monitor, MonitorRequests
+from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
@@ -125,7 +125,7 @@ async def _run(
     try:
         async with trio.open_nursery() as nursery:
             where = platform.directory(config)
-            make = partial(Monitor, opened, endpoint, config, where, log, nursery)
+            make = partial(MemberMonitor, opened, endpoint, config, where, log, nursery)
             end = None if departures is None else departures.end
             start_monitor = partial(monitor.start, make)
             running = Running(opened, handle, reactor, start_monitor, when_stopped=end)

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 _UPGRADE_LOG_MS = 60_000
 
 
-class Monitor:
+class MemberMonitor:
     """The monitor of one member."""
 
     def __init__(
@@ -135,11 +135,11 @@ class MonitorRequests:
     """Passes requests to the monitor, which a platform starts once the member runs, or never."""
 
     def __init__(self) -> None:
-        self._monitor: Monitor | None = None
+        self._monitor: MemberMonitor | None = None
 
     def start(
-        self, make: Callable[[Callable[[], None]], Monitor], stop: Callable[[], None]
-    ) -> Monitor:
+        self, make: Callable[[Callable[[], None]], MemberMonitor], stop: Callable[[], None]
+    ) -> MemberMonitor:
         """Create the monitor with `make`, for a member that `stop` stops."""
         self._monitor = make(stop)
         return self._monitor

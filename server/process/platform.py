@@ -37,7 +37,7 @@ from net.transport.tls import ALPN_CLIENT, ALPN_GRPC, ALPN_HTTP, ServerTls, TlsC
 from server.configuration.config import Config
 from server.configuration.data_directories import has_etcd_database
 from server.http.control import listen_control
-from server.process.monitor import Monitor
+from server.process.monitor import MemberMonitor
 from server.process.peering import (
     founding,
     has_peers,
@@ -70,7 +70,7 @@ class Running:
     port: MemberHandle
     """What the tasks of the process can ask of the member."""
     reactor: Reactor
-    make_monitor: Callable[[Callable[[], None]], Monitor] | None = None
+    make_monitor: Callable[[Callable[[], None]], MemberMonitor] | None = None
     """Starts the monitor, given a function that stops the member. A simulation never calls it."""
     when_stopped: Callable[[], None] | None = field(default=None, kw_only=True)
     """Called by `stop`, first of all."""
@@ -333,7 +333,7 @@ async def _obey_signals(
                 running.reactor.stop(0)
 
 
-async def _each_second(monitor: Monitor | None) -> None:
+async def _each_second(monitor: MemberMonitor | None) -> None:
     """Collect young objects, and give the monitor its tick in the same wake-up.
 
     Stored data is never cyclic, yet a full collection would walk all of it (85 to 177 ms at 1M

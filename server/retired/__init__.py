@@ -1,0 +1,1 @@
+"""Adapters for the names of earlier releases. No live code imports them."""
