@@ -91,7 +91,7 @@ def clauses() -> list[Clause]:
     for module in (incarnations, conduct):
         for each in vars(module).values():
             if isinstance(each, FunctionType) and each.__module__ == module.__name__:
-                found += _clauses_of(each)
+                found += _clauses_of(inspect.unwrap(each))  # A wrapper takes old keywords.
     return found
 
 
