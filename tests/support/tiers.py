@@ -20,11 +20,15 @@ import pytest
 
 FIRST = (
     "tests/operators/", "tests/sim/test_bugs_quick.py", "tests/native/test_digests.py",
+    "tests/bugs/", "tests/crash/test_power_loss.py", "tests/sim/check/", "tests/sim/runs/",
+    "tests/core/", "tests/net/journal/", "tests/sim/fuzzers/",
     "tests/kube/", "tests/entrances/", "tests/etcdctl/", "tests/mutation/", "tests/crash/",
     "tests/cluster/", "tests/released/", "tests/jepsen/", "tests/server/", "tests/outside/",
     "tests/moving/", "tests/differential/", "tests/sim/",
 )  # fmt: skip
-"""A file runs in one process. Long files start first, so that all processes end together."""
+"""A file runs in one process. Long files start first, so that all processes end together.
+
+The operators' cases take the whole machine, so files without time limits run beside them."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
