@@ -119,13 +119,15 @@ def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
     leader.holds_jobs = True
     world.begin(away, range(1, 4))
 
+    host = leader.loop.host
+
     def do_one_job(then_ms: int) -> None:
-        if leader.peers.jobs:
-            job, then = leader.peers.jobs.pop(0)
-            then(job.run())
+        if host.jobs:
+            host.finish_job()
         world.run(then_ms, step_ms=250)
 
-    while [job.kind for job, _ in leader.peers.jobs] != ["read"]:
+    while [job.kind for job, _ in host.jobs] != ["read"]:
+        assert world.now_ms < 600_000, "the leader never reads its copy"
         do_one_job(250)
     # A defragmentation has the thread for so long; then the next transfer is slow, but moves.
     world.run(STALL_MS + 5_000, step_ms=250)

@@ -7,11 +7,12 @@ the log it wrote go to `check`. A mutant that no plan shows would be a judge tha
 from collections.abc import Callable
 
 import pytest
+from attrs import evolve
 
 from sim.check import check
 from sim.check.model import COMPACTED, Model
 from sim.generation.generate import make_plan
-from sim.histories.history import Event, Seen, WatchSpec
+from sim.histories.history import Event, Seen
 from sim.histories.ops import (
     Compact,
     CompactDone,
@@ -233,8 +234,8 @@ class RenewsTheDead(SingleCopy):
 
 
 class DropsEvents(SingleCopy):
-    def _events(self, spec: WatchSpec, rev: int) -> list[Event]:
-        return [] if rev % 7 == 0 else super()._events(spec, rev)
+    def _events(self, stream, rev: int) -> list[Event]:
+        return [] if rev % 7 == 0 else super()._events(stream, rev)
 
 
 class RepeatsEvents(SingleCopy):
@@ -252,14 +253,15 @@ class SplitsRevisions(SingleCopy):
 
 
 class ForgetsPreviousOfDeletes(SingleCopy):
-    def _events(self, spec: WatchSpec, rev: int) -> list[Event]:
-        events = super()._events(spec, rev)
+    def _events(self, stream, rev: int) -> list[Event]:
+        events = super()._events(stream, rev)
         return [each._replace(prev=None) if each.kind == "delete" else each for each in events]
 
 
 class TellsOthersKeys(SingleCopy):
-    def _events(self, spec: WatchSpec, rev: int) -> list[Event]:
-        return super()._events(spec._replace(end="\0", filters=()), rev)
+    def _events(self, stream, rev: int) -> list[Event]:
+        wider = stream.spec._replace(end="\0", filters=())
+        return super()._events(evolve(stream, spec=wider), rev)
 
 
 class StartsTooLate(SingleCopy):
@@ -288,8 +290,8 @@ class MarksAhead(SingleCopy):
 class LosesTombstones(SingleCopy):
     """A watch from a compacted revision gets no deletions of that revision (etcd #19179)."""
 
-    def _events(self, spec: WatchSpec, rev: int) -> list[Event]:
-        events = super()._events(spec, rev)
+    def _events(self, stream, rev: int) -> list[Event]:
+        events = super()._events(stream, rev)
         if rev <= self.model.compacted:
             events = [each for each in events if each.kind == "put"]
         return events
