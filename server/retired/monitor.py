@@ -6,6 +6,7 @@ import trio
 
 from net.observe.telemetry import Logger
 from net.retired.services import serve_doctor
+from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
 from server.process.monitor import MemberMonitor
@@ -27,5 +28,8 @@ class Monitor(MemberMonitor):
     ) -> None:
         super().__init__(opened, endpoint, config, where, log, nursery, stop)
         endpoint.measure_machine = self.measure
-        endpoint.status_pages = lambda request: self.doctor.answer(request)
+        endpoint.status_pages = self._status_page
         serve_doctor(endpoint.port, lambda asked: self.doctor.begin(asked))
+
+    def _status_page(self, request: Http1Request) -> Http1Response | Http1Pending | None:
+        return self.doctor.answer(request)
