@@ -220,6 +220,7 @@ class Directories2:
             path = segments[at_permille % len(segments)]
         offset = at_permille * len(machine.disk.image(path)) // 1000
         machine.disk.flip_bit(path, offset, bit % 8)
+        machine.rotten_bits.append((path, offset, bit % 8))
         return True
 
     def certify(self, member: int, holder: int) -> None:

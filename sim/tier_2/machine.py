@@ -7,7 +7,7 @@ still tries on the disk fails. The next life starts in the same way, from what t
 
 import json
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Protocol, cast
@@ -119,6 +119,8 @@ class Machine:
     is_mixed: bool = field(default=False, kw_only=True)
     """Whether journal and store are from different backups. The member must then refuse to
     serve."""
+    rotten_bits: list[tuple[str, int, int]] = field(factory=list[tuple[str, int, int]], init=False)
+    """Path, offset and number of each bit that flipped while the member ran."""
     has_files: bool = field(default=False, init=False)
     """Whether an operator's last change left files on the disk."""
     files_of: "Machine | None" = field(default=None, init=False, repr=False)
@@ -213,11 +215,24 @@ class Machine:
         segment, offset, seed = journal.locate(index)
         path = segment_path(self._journal_directory, segment)
         image = self.disk.platter(path, offset, frame_bytes(len(entry.payload) + OVERHEAD_BYTES))
-        found = decode_frame(image, 0, seed)
+        decoded = (decode_frame(each, 0, seed) for each in self._before_rot(path, offset, image))
+        found = next(filter(None, decoded), None)
         frame = Frame(PACK, Term(entry.term), index, entry.payload)
         if found is not None and (key := journal.keys.get(segment)) is not None:
             return key.decrypted(index, frame.term, found[0].payload) == entry.payload
         return found is not None and found[0] == frame
+
+    def _before_rot(self, path: str, offset: int, image: bytes) -> Iterator[bytes]:
+        """Yield a part of a file, then the same with its flips undone, from the newest back.
+
+        A member cannot know of rot at once. Flips from before the write were overwritten by it.
+        """
+        yield image
+        sound = bytearray(image)
+        for rotten, at, bit in reversed(self.rotten_bits):
+            if rotten == path and offset <= at < offset + len(image):
+                sound[at - offset] ^= 1 << bit
+                yield bytes(sound)
 
     @property
     def _journal_directory(self) -> str:

@@ -22,6 +22,11 @@ def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
     assert runs[3].lines() == fuzz(name, 3).lines() != runs[4].lines()
 
 
+@pytest.mark.full
+def test_an_entry_that_rots_between_its_sync_and_its_commit_was_durable():
+    assert fuzz("maintenance", 2261582).broken == ""
+
+
 def test_each_fuzzer_has_a_planted_bug():
     assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
 
