@@ -126,6 +126,8 @@ def member(tmp_path_factory):
 def check(member, entrance, name, request, answer):
     how, *arguments = request
     before, lines = member.errors(), len(member.log_lines(LOG_LINE))
+    if not member.has_tokens:
+        member.greet()  # After these turns the member is done with the connection of the scrape.
     member.armed.write_text(name)
     answers = [getattr(member, how)(*arguments) for _ in range(2)]
     member.armed.write_text("")

@@ -65,6 +65,9 @@ def test_a_lone_member_grows_with_certificates_of_its_own(tmp_path: Path) -> Non
         two.start()
         until(lambda: names(two) == ["m1", "m2"], "it does not tell its name")
 
+        # It has joined without a vote, and gets one once it has the log.
+        until(lambda: asked(second, pair["m1"], authority, ".cluster").out.count("|voter") == 2,
+              "it gets no vote")  # fmt: skip
         seen = asked(second, pair["m1"], authority, ".cluster")
         assert (seen.code, len(seen.out.splitlines())) == (0, 2)
         # A certificate of the same authority that is no member's may look, and no more.
