@@ -8,8 +8,9 @@
 
 Sans-IO: ports dial and adopt the sockets. A peer is accepted if the log names it as a member, its
 certificate is valid for that member, and it wants this member of this cluster. Others are told the
-reason, and cost one log line per interval; a member that was removed then shuts down. A link is up
-while it has its connection; messages of a replaced connection are dropped.
+reason, and cost one log line per interval; `core.cluster.removal` decides when a member believes
+that it was removed. A link is up while it has its connection; messages of a replaced connection
+are dropped.
 """
 
 from collections.abc import Callable, Mapping, Set
@@ -21,6 +22,7 @@ from core.apply.agreement import Mark
 from core.cluster.conduct import Conduct
 from core.cluster.disputes import ADVICE
 from core.cluster.incarnations import Standing, Verdict
+from core.cluster.removal import RemovalReports
 from core.model.codec import NEWEST_KIND
 from net.observe.telemetry import Logger
 from net.peers.backoff import Backoff
@@ -180,6 +182,7 @@ class Mesh:
     _missing_ms: int = field(default=0, init=False)
     """Last time that no member was missing, or that missing ones were logged."""
     _sent_mark: Mark | None = field(default=None, init=False)
+    _removal: RemovalReports = field(factory=RemovalReports, init=False)
     _strangers: dict[PeerConnection, None] = field(factory=dict[PeerConnection, None], init=False)
     _challenges: dict[PeerConnection, Challenge] = field(
         factory=dict[PeerConnection, Challenge], init=False
@@ -211,6 +214,8 @@ class Mesh:
         if now_ms >= self._roster_due_ms:
             self._roster_due_ms = now_ms + ROSTER_MS
             self._follow_roster()
+            if self._removal.reporters:
+                self._judge_removal()
             if greeter is not None:
                 greeter.keep_house(now_ms)
                 self._report(greeter)
@@ -307,6 +312,7 @@ class Mesh:
         self._challenges.pop(connection, None)
         member = connection.peer
         peer = self._peers.get(member) or self._add_peer(member)
+        self._removal.withdrawn(member)
         if connection.is_dialled:
             peer.is_dialling = False
         before, peer.connection = peer.connection, connection
@@ -593,6 +599,7 @@ class Mesh:
             elif self._now_ms >= peer.leaves_ms:
                 self.end(member, "it is a member no more")
                 del self._peers[member]
+                self._removal.withdrawn(member)
 
     def _add_peer(self, member: int) -> _Peer:
         wait_ms = 0 if self._dials_first(member) else FIRST_MS
@@ -605,6 +612,7 @@ class Mesh:
         def done(result: Dialled | str) -> None:
             peer.is_dialling = False
             if isinstance(result, str):
+                self._removal.withdrawn(contact.id)
                 self._unreached(contact.id)
                 self._schedule_retry(peer, contact, result)
             elif self._is_closed or peer.connection is not None:
@@ -641,11 +649,18 @@ class Mesh:
             return
         peer.is_dialling = False
         is_certain = self.me.is_pinned or speaks_for(connection.info, member, self.roster.contacts)
-        if connection.refusal is Refusal.REMOVED_MEMBER and is_certain:
-            self._arrivals.removed(member)
-        if connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
-            self._unreached(member)
+        says_removed = connection.refusal is Refusal.REMOVED_MEMBER and is_certain
+        if not (says_removed and self._removal.reported(member, was_started=bool(contact.name))):
+            self._removal.withdrawn(member)
+            if connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
+                self._unreached(member)
         self._schedule_retry(peer, contact, connection.reason)
+
+    def _judge_removal(self) -> None:
+        linked = {each for each, peer in self._peers.items() if peer.connection is not None}
+        if self._removal.are_believed(linked, self._now_ms):
+            for member in sorted(self._removal.reporters):
+                self._arrivals.removed(member)
 
     def _unreached(self, member: int) -> None:
         if self.greeter is not None:

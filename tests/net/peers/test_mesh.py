@@ -230,7 +230,64 @@ def test_a_member_that_was_removed_loses_its_link_and_is_told_why() -> None:
         world.nodes[each].roster.removed = {3}
     world.run(5_000)
     assert world.nodes[3].linked == set()
-    assert {each for what, each, *_ in world.nodes[3].told if what == "removed"} == {1, 2}
+    assert reporters(world, 3) == {1, 2}
+
+
+def reporters(world: MeshWorld, member: int) -> set[int]:
+    return {each for what, each, *_ in world.nodes[member].told if what == "removed"}
+
+
+def forget(world: MeshWorld, removed: set[int], *by: int) -> None:
+    for each in by:
+        world.nodes[each].roster.known = set(world.nodes) - removed
+        world.nodes[each].roster.removed = removed
+
+
+def test_one_member_that_reports_a_removal_does_not_outweigh_one_that_accepts() -> None:
+    world = MeshWorld(3)
+    forget(world, {3}, 1)
+    world.run(30_000)
+    assert (world.nodes[3].linked, reporters(world, 3)) == ({2}, set())
+    world.kill(2)
+    world.run(5_000)
+    assert reporters(world, 3) == {1}
+
+
+def test_a_report_of_a_removal_waits_for_members_that_start_later() -> None:
+    world = MeshWorld(3)
+    forget(world, {3}, 1)
+    world.kill(2)
+    world.run(2_000)
+    world.begin(2, range(1, 4))
+    world.run(30_000)
+    assert (world.nodes[3].linked, reporters(world, 3)) == ({2}, set())
+
+
+def test_a_report_of_a_removal_that_is_not_repeated_is_dropped() -> None:
+    world = MeshWorld(2)
+    forget(world, {2}, 1)
+    world.run(500)
+    assert "was removed from the cluster" in "".join(world.nodes[2].lines)
+    world.kill(1)
+    world.run(30_000)
+    assert reporters(world, 2) == set()
+
+
+def test_a_member_that_was_never_started_removes_no_member() -> None:
+    world = MeshWorld(2)
+    forget(world, {2}, 1)
+    world.nodes[2].roster.contacts = {1: attrs.evolve(contact(1), name=""), 2: contact(2)}
+    world.run(30_000)
+    assert "was removed from the cluster" in "".join(world.nodes[2].lines)
+    assert reporters(world, 2) == set()
+
+
+def test_two_removed_members_that_accept_each_other_both_learn_of_it() -> None:
+    world = MeshWorld(5)
+    forget(world, {4, 5}, 1, 2, 3)
+    world.run(5_000)
+    assert (world.nodes[4].linked, world.nodes[5].linked) == ({5}, {4})
+    assert reporters(world, 4) == reporters(world, 5) == {1, 2, 3}
 
 
 def test_one_whose_certificate_is_not_the_dialled_member_s_removes_no_member() -> None:
