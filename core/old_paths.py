@@ -526,6 +526,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "StagedSnapshots.judged": "discard_unrequested",
     },
     "net.event_loop.timers": {"Deadlines": "Timers"},
+    "net.peers.dial": {"ThreadDialler": "net.retired.dial.ThreadDialler"},
     "net.peers.stream": {"Offer": "SnapshotOffer", "Taken": "SnapshotWritten"},
     "net.raft.decisions": {
         "RaftDecisions.asked": "vote_requested",
@@ -645,7 +646,10 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "server.http.control": {"Question": "OwnRequest"},
     "server.process.member_view": {"Presence": "MemberView", "Attendance": "ControlServices"},
     "server.process.monitor": {"Monitor": "server.retired.monitor.Monitor"},
-    "server.process.peering": {"has_company": "has_peers"},
+    "server.process.peering": {
+        "has_company": "has_peers",
+        "member_peers": "server.retired.peering.member_peers",
+    },
     "server.process.platform": {"Ground": "Platform", "System": "OsPlatform"},
     "sim.batches.pool": {"Patience": "TimeLimits"},
     "sim.consensus.raft_checker": {"Truth": "RaftChecker"},

@@ -126,7 +126,6 @@ LATE_CALLBACKS = {
     ("net/http2/outbound.py", "_wake"): "a closed connection drops it, to break a reference cycle",
     ("net/http2/outbound.py", "_released"): "the same",
     ("net/store/connection.py", "authorizer"): "apsw's connection takes it in no other way",
-    ("net/peers/dial.py", "_wake"): "releases 0.1.0 and 0.1.1 pass it to `Dialler.start`",
     ("server/trust/trust_store.py", "_state"): "TLS needs the store before any data is loaded",
     ("net/transport/http1.py", "_then"): "a pending answer is a future: its reader comes later",
 }

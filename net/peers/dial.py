@@ -53,7 +53,7 @@ class OpenSocket:
 
 
 @define(eq=False)
-class ThreadDialler:
+class SocketDialler:
     """Dials members over the operating system's sockets."""
 
     context: Callable[[], ssl.SSLContext] | None
@@ -64,14 +64,14 @@ class ThreadDialler:
     """Serves a connection from now on."""
     is_plain_allowed: bool = False
     """Whether a connection without TLS may leave this machine."""
-    _wake: Callable[[], None] = field(default=lambda: None, init=False)
+    wake: Callable[[], None] = field(kw_only=True)
+    """Makes the owner call `deliver` soon. The threads of the attempts call it."""
     _finished: deque[Callable[[], None]] = field(factory=deque[Callable[[], None]], init=False)
     _lock: threading.Lock = field(factory=threading.Lock, init=False)
     _is_closed: bool = field(default=False, init=False)
 
     def start(self, wake: Callable[[], None]) -> None:
-        """Set the function that wakes the owner."""
-        self._wake = wake
+        """Prepare nothing: each attempt has its own thread, and the constructor got `wake`."""
 
     def dial(self, contact: Contact, done: Callable[[Dialled | str], None]) -> None:
         """Start an attempt in a thread: the member's URLs in order, until one succeeds."""
@@ -102,10 +102,10 @@ class ThreadDialler:
                     opened.abandon()
                 else:
                     self._finished.append(partial(done, opened))
-            self._wake()
+            self.wake()
             return
         self._finished.append(partial(done, "; ".join(faults)))
-        self._wake()
+        self.wake()
 
     def _dial(self, url: str) -> OpenSocket:
         parts = urlsplit(url)

@@ -17,7 +17,7 @@ from net.event_loop.driver import Driver
 from net.event_loop.forwarding import may_be_forwarded
 from net.journal import Journal
 from net.observe.telemetry import SILENT, Logger
-from net.peers.dial import Adopt, ThreadDialler
+from net.peers.dial import Adopt, SocketDialler
 from net.peers.hello import Contact
 from net.peers.identity import hosts, is_loopback
 from net.peers.limits import CALL_MS
@@ -220,27 +220,15 @@ class LogRoster:
         return self.driver.node.state.removed
 
 
-def member_peers(
-    config: Config,
-    opened: Opened,
-    maintenance: Maintenance,
-    log: Logger,
-    *,
-    where: Directory,
-    bits: Callable[[int], int],
-    clock_us: Callable[[], int],
-    adopt: Adopt,
-) -> MemberPeers:
-    """Return the other members of a running one. Raises TlsConfigError."""
+def socket_dialler(config: Config, adopt: Adopt, wake: Callable[[], None]) -> SocketDialler:
+    """Return the dialler with this member's certificates. Raises TlsConfigError."""
     options = peer_tls(config)
-    dialler = ThreadDialler(
+    return SocketDialler(
         None if options is None else lambda: dialling_context(options, config.peer_dial_pair),
         _judge(options),
         adopt,
         config.peer_plaintext,
-    )
-    return peers_over(
-        dialler, config, opened, maintenance, log, where=where, bits=bits, clock_us=clock_us
+        wake=wake,
     )
 
 

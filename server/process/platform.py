@@ -43,9 +43,10 @@ from server.process.peering import (
     has_peers,
     identity_of,
     lone_engine,
-    member_peers,
     peer_tls,
+    peers_over,
     raft_engine,
+    socket_dialler,
 )
 from server.process.readiness import Readiness
 from server.process.recover import Directory, Opened, open_member
@@ -229,11 +230,15 @@ class OsPlatform:
         """Return the connections to the other members; None for a single member."""
         if not has_peers(config):
             return None
-        where = self.directory(config)
-        return member_peers(
-            config, opened, maintenance, log,
-            where=where, bits=self.bits, clock_us=self.now_us, adopt=self._adopt,
+        return peers_over(
+            socket_dialler(config, self._adopt, self._wake), config, opened, maintenance, log,
+            where=self.directory(config), bits=self.bits, clock_us=self.now_us,
         )  # fmt: skip
+
+    def _wake(self) -> None:
+        """Make the reactor run a turn. A thread that dials may call it after the member stopped."""
+        if (sockets := self._sockets) is not None:
+            sockets.wake()
 
     def _adopt(self, sock: socket.socket, info: PeerInfo, codec: Codec) -> None:
         """Have the reactor serve a connection to another member."""

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from net.event_loop.driver_io import RAFT
 from net.observe.telemetry import Logger, Sink
-from net.peers.dial import ThreadDialler
+from net.peers.dial import SocketDialler
 from net.peers.hello import Contact
 from net.peers.mesh import Mesh, Self
 from net.transport.application import Codec
@@ -106,10 +106,11 @@ def make(
         assert shown is not None
         return dialling_context(shown)
 
-    dialler = ThreadDialler(
+    dialler = SocketDialler(
         context if options else None,
         ServerTls(shown, log, alpn=()).refusal if shown else lambda names: None,
         lambda sock, info, codec: end.reactor.adopt(sockets.adopt(sock, info), codec),
+        wake=sockets.wake,
     )
     mesh = Mesh(
         Self(7, number, randbits(64), is_pinned), Members({}, set()), dialler, log, randbits
