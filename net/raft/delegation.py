@@ -10,14 +10,14 @@ from collections.abc import Callable, Sequence
 from net.raft.backlog import Backlog
 from net.raft.decisions import RaftDecisions
 from net.raft.election import ElectionTimer
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.messages import AppendEntries, RequestVote
 from net.raft.progress import Progress
 from net.raft.replica import Replica
 from net.raft.replicator import Change, Entry
-from net.raft.roles import Roles
-from net.raft.votes import Votes
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
+from net.raft.roles.transitions import Roles
+from net.raft.roles.votes import Votes
 
 Make = Callable[[Replica, Leader], RaftDecisions]
 """Creates the decisions of one engine."""

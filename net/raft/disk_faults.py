@@ -11,10 +11,10 @@ begins a new term, so that no two entries have the same index and term.
 
 from attrs import Factory, define, field
 
-from net.raft.leader import Leader
 from net.raft.replica import Replica
 from net.raft.replicator import DiskRoom, DiskState, PersistRefused
-from net.raft.roles import Roles
+from net.raft.roles.leader import Leader
+from net.raft.roles.transitions import Roles
 from net.raft.snapshots import Snapshots
 from net.raft.states import LEADER
 from net.raft.stepping_down import SteppingDown

@@ -10,8 +10,6 @@ This is the only place where a message raises this member's term (Raft, 5.1). Th
 
 from attrs import define, field
 
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
@@ -33,9 +31,11 @@ from net.raft.messages import (
     decode,
 )
 from net.raft.replica import Replica
-from net.raft.roles import Roles
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
+from net.raft.roles.transitions import Roles
+from net.raft.roles.votes import Votes
 from net.raft.states import LEADER
-from net.raft.votes import Votes
 
 TERMS_AHEAD_MAX = 1 << 32
 """A message with a term further ahead is rejected: one flipped bit must not use up all terms."""

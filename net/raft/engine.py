@@ -6,7 +6,7 @@ ReadIndex rounds, one persist, and the messages, each with the persist that it w
 
     net.raft.dispatch      messages of peers, and their terms
     net.raft.requests      this member's proposals, reads, changes of members and transfers
-    net.raft.roles         changes of role; the rules of each are in `leader`, `follower`, `votes`
+    net.raft.roles         the rules of leader, follower and voter; changes of role
     net.raft.snapshots     where the log begins
     net.raft.disk_faults   a full or hanging disk
 
@@ -24,17 +24,17 @@ from net.raft.delegation import Make as Make, delegating_votes
 from net.raft.disk_faults import DiskFaults
 from net.raft.dispatch import Dispatcher
 from net.raft.election import Chance, ElectionTimer
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.log import RaftLog
 from net.raft.membership import Membership
 from net.raft.replica import RaftConfig, Replica
 from net.raft.replicator import Configuration, Entry, LogBounds, RaftOutput, Role
 from net.raft.requests import Requests
-from net.raft.roles import Roles
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
+from net.raft.roles.transitions import Roles
+from net.raft.roles.votes import Votes
 from net.raft.snapshots import Snapshots
 from net.raft.states import HELD_IN_MEMORY, LEADER
-from net.raft.votes import Votes
 
 
 class RaftEngine:

@@ -111,7 +111,7 @@ class Replica:
     room: Room = field(factory=Room)
     """Whether the disk has room for entries."""
     decisions: object = field(default=None, init=False, repr=False, eq=False)
-    """Not used. Programs for release 0.1.1 assign it."""
+    """Not used by the engine. Programs that assemble `net.retired.raft_parts` assign it."""
 
     def __attrs_post_init__(self) -> None:
         self.me = self.config.member_id

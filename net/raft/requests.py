@@ -7,11 +7,11 @@ wait while this member transfers its leadership, because the target must have th
 from attrs import define, field
 
 from core.model.tuples import new
-from net.raft.follower import Follower
-from net.raft.leader import Leader, LeadershipTransfer
 from net.raft.read_index import ReadIndexClient
 from net.raft.replica import Replica
 from net.raft.replicator import ChangeMember, Outcome, Transfer
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader, LeadershipTransfer
 from net.raft.states import LEADER
 
 

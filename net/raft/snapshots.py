@@ -7,11 +7,11 @@ The store is the snapshot. The engine never sees its bytes, only the index and t
 from attrs import define, field
 
 from net.raft.election import ElectionTimer
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.replica import Replica
 from net.raft.replicator import Persist, SnapshotInstalled, SnapshotReceived
-from net.raft.roles import Roles
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
+from net.raft.roles.transitions import Roles
 from net.raft.states import LEADER
 
 

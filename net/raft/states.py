@@ -13,7 +13,7 @@ _State = TypeVar("_State", bound=Enum)
 
 
 class RaftRole(Enum):
-    """A member's role. `net.raft.roles` changes it. A PreVote round changes none."""
+    """A member's role. `net.raft.roles.transitions` changes it. A PreVote round changes none."""
 
     FOLLOWER = "follower"
     CANDIDATE = "candidate"

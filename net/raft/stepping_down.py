@@ -8,9 +8,9 @@ the followers have committed `TRIAL_ENTRIES` of them while its own disk has comp
 
 from attrs import define
 
-from net.raft.leader import Leader
 from net.raft.messages import TimeoutNow
 from net.raft.replica import Replica
+from net.raft.roles.leader import Leader
 
 TRIAL_ENTRIES = 2
 """When a shared volume returns, the followers may complete one sync just before the leader does."""

@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from net.raft import pysyncobj
 from net.raft.delegation import Make
 from net.raft.engine import RaftEngine
-from net.raft.leader import Leader
 from net.raft.messages import AppendEntries, Message, RequestVote
 from net.raft.progress import Progress
 from net.raft.replica import Replica
 from net.raft.replicator import Change, Entry
+from net.raft.roles.leader import Leader
 from net.raft.room import Room
 from net.raft.states import FREE, ON_RESERVE, PROBE, REPLICATE, SNAPSHOT
 

@@ -30,7 +30,7 @@ from net.event_loop.store_buffer import StoreBuffer
 from net.journal import Journal, Recovered
 from net.raft.log import RaftLog
 from net.raft.read_index import ReadIndexRounds
-from net.raft.votes import Votes
+from net.raft.roles.votes import Votes
 from net.store import schema, seal
 from net.store.connection import Database
 from sim.environment.swapping import swapped

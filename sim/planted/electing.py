@@ -16,13 +16,13 @@ from core.cluster.reconfig_check import LeaderView
 from core.model.errors import Failure
 from core.model.operations import MembersChange
 from net.raft.election import ElectionTimer
-from net.raft.leader import Leader
 from net.raft.log import RaftLog
 from net.raft.membership import Membership as Configurations
 from net.raft.messages import PreVote, RequestVote
 from net.raft.replica import Replica
 from net.raft.replicator import Change, HardState
-from net.raft.votes import Votes
+from net.raft.roles.leader import Leader
+from net.raft.roles.votes import Votes
 from sim.environment.swapping import swapped
 from sim.histories.ops import Admin, Put
 from sim.plans.plan import Item

@@ -19,9 +19,9 @@ from net.peers import greeter
 from net.peers.greeter import Challenge, Greeter, Incarnation
 from net.peers.hello import Hello
 from net.peers.known_members import KnownMembers
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.membership import Membership
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
 from net.store import meta
 from net.store.store import Store
 from server.process import recover

@@ -26,7 +26,7 @@ from net.peers.mesh import Mesh
 from net.raft.engine import RaftEngine
 from net.raft.log import RaftLog
 from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
-from net.raft.votes import Votes
+from net.raft.roles.votes import Votes
 from net.store import files
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue, Planter, script

@@ -12,13 +12,13 @@ from random import Random
 
 from net.peers import backoff
 from net.raft.dispatch import Dispatcher
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.log import RaftLog
 from net.raft.messages import AppendEntries, AppendEntriesResponse, Message
 from net.raft.progress import Progress
 from net.raft.replica import Replica
 from net.raft.replicator import Entry
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
 from sim.consensus import engines
 from sim.environment.platter import Survival
 from sim.environment.swapping import swapped

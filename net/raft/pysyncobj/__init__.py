@@ -1,8 +1,8 @@
 """Raft's decisions by the library pysyncobj, for `--raft-engine pysyncobj`."""
 
 from net.raft.decisions import RaftDecisions
-from net.raft.leader import Leader
 from net.raft.replica import Replica
+from net.raft.roles.leader import Leader
 
 
 def decisions(replica: Replica, leader: Leader) -> RaftDecisions:

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 
 from attrs import define
 
-from net.raft.leader import Leader
 from net.raft.messages import AppendEntries, RequestVote
 from net.raft.progress import Progress
 from net.raft.pysyncobj import guards
@@ -17,6 +16,7 @@ from net.raft.pysyncobj.library import CLOCK, ChangeCommand, Command, LogView, M
 from net.raft.pysyncobj.life import Life
 from net.raft.replica import Replica
 from net.raft.replicator import Change, ChangeKind, Entry
+from net.raft.roles.leader import Leader
 from net.raft.states import PROBE, SNAPSHOT
 
 RENEW_ENTRIES = 2_000

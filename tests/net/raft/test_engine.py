@@ -3,8 +3,8 @@
 import pytest
 
 from net.raft import messages, replicator as raft
-from net.raft.leader import COMMIT_MS
 from net.raft.messages import AppendEntries, AppendEntriesResponse
+from net.raft.roles.leader import COMMIT_MS
 from tests.support.raft_scripting import Stage
 
 

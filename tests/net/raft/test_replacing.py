@@ -1,7 +1,7 @@
 """A member whose disk holds another history than the one that a majority has committed."""
 
-from net.raft.follower import CONTRADICTED_ELECTIONS
 from net.raft.replicator import Entry
+from net.raft.roles.follower import CONTRADICTED_ELECTIONS
 from sim.fuzzers.raft_conduct import TIMING
 from tests.support.raft_scripting import Stage
 

@@ -91,7 +91,7 @@ class Follower:
             # INV-LOG-MATCHES: a correct leader's log has everything that is committed. The sender
             # is faulty or has lost data. It is not followed, and no entry is dropped here.
             if replica.leader == peer:
-                self.lose_leader()
+                self.forget_leader()
         elif self._contradiction is None:
             return True
         elif matches and message.previous + len(message.entries) >= replica.commit:
@@ -187,7 +187,7 @@ class Follower:
         if not room.takes(size_bytes, durable=replica.log.durable):
             self.elections.heard(replica.now_ms)
             if replica.role is not LEADER:
-                self.lose_leader()
+                self.forget_leader()
             return False
         return True
 
@@ -287,9 +287,13 @@ class Follower:
         for each in [each for each in self._appended if each <= index]:
             self.replica.out.resolved.append(Outcome(self._appended.pop(each)[1], refused=False))
 
-    def lose_leader(self) -> None:
-        """Follow no leader. Forwarded proposals end as unknown, and open reads fail."""
+    def forget_leader(self) -> None:
+        """Follow no leader, and end the requests to the last one."""
         self.replica.leader = 0
+        self.lose_leader()
+
+    def lose_leader(self) -> None:
+        """End all requests to a leader that changed: proposals are unknown, and reads fail."""
         self.drop_forwarded()
         self.replica.out.read_lost += self._reads
         self._reads.clear()

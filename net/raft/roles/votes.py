@@ -5,11 +5,9 @@ campaign (leadership transfer). A member whose disk takes no entries grants none
 leader needs voters that can write what it commits.
 """
 
-from attrs import Factory, define, field
+from attrs import define, field
 
 from net.raft.election import ElectionTimer
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.messages import (
     HigherTerm,
     PreVote,
@@ -20,14 +18,8 @@ from net.raft.messages import (
 )
 from net.raft.replica import Replica
 from net.raft.replicator import DiskState
-from net.raft.roles import Roles
+from net.raft.roles.transitions import Roles
 from net.raft.states import CANDIDATE, LEADER
-
-
-def _roles_of(votes: "Votes") -> Roles:
-    """Return the roles for a `Votes` that is built without an engine."""
-    replica, timer = votes.replica, votes.elections
-    return Roles(replica, timer, Leader(replica, {}), Follower(replica, timer, votes.linked))
 
 
 @define
@@ -39,7 +31,7 @@ class Votes:
     linked: set[int]
     is_withheld: bool = False
     """Whether this member must not campaign, because its data directory is in doubt."""
-    roles: Roles = field(default=Factory(_roles_of, takes_self=True), kw_only=True)
+    roles: Roles = field(kw_only=True)
     _granted: set[int] = field(factory=set[int], init=False)
     """The members that voted for this candidate in its term."""
 
@@ -132,7 +124,7 @@ class Votes:
         if not self.may_campaign():
             elections.wait(replica.now_ms)
             return
-        self.roles.follower.lose_leader()
+        self.roles.follower.forget_leader()
         term = replica.term + 1
         elections.begin_pre_vote(replica.now_ms, term)
         if replica.membership.votes(replica.me):

@@ -7,9 +7,9 @@ running member, but for a library that campaigns (`net.raft.delegation`).
 from attrs import define
 
 from net.raft.election import ElectionTimer
-from net.raft.follower import Follower
-from net.raft.leader import Leader
 from net.raft.replica import Replica
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
 from net.raft.states import (
     CANDIDATE,
     FOLLOWER,
@@ -34,7 +34,7 @@ class Roles:
         replica = self.replica
         was_leader = replica.role is LEADER
         if term > replica.term or leader != replica.leader:
-            self.follower.lose_leader()
+            self.follower.forget_leader()
         if term > replica.term:
             replica.set_term_and_vote(term, vote=0)
         self._enter(FOLLOWER, leader=leader)
@@ -46,7 +46,7 @@ class Roles:
 
     def become_candidate(self, term: int) -> None:
         """Stand for election in `term`, with this member's own vote."""
-        self.follower.lose_leader()
+        self.follower.forget_leader()
         self.replica.set_term_and_vote(term, vote=self.replica.me)
         self._enter(CANDIDATE, leader=0)
 

@@ -1,0 +1,1 @@
+"""The rules of Raft for each role: leader, follower, voter and candidate; changes of role."""
