@@ -15,21 +15,22 @@ class MemberApplication:
         self.dirty = port.dirty
         self.http1 = port.http1
         self.exchange = port.exchange
-        self._port = port
-        self._peers = peers
+        self.loop = loop
+        self.port = port
+        self.peers = peers
 
     @property
     def is_full(self) -> bool:
         """Whether clients have sent enough requests for one turn."""
-        return self._port.is_full
+        return self.port.is_full
 
     def accepted(self, peer: PeerInfo, now_ms: int) -> Codec:
         """Return the codec of a new connection: HTTP/2, or the member protocol on a peer port."""
         if peer.role is not Role.PEER:
-            return self._port.accepted(peer, now_ms)
-        assert self._peers is not None, "INV-PORT-STARTED"
-        return self._peers.accepted(peer, now_ms)
+            return self.port.accepted(peer, now_ms)
+        assert self.peers is not None, "INV-PORT-STARTED"
+        return self.peers.accepted(peer, now_ms)
 
     def goes_on(self) -> bool:
         """Whether sending the turn's output has made room for a paused stream."""
-        return bool(self._port.paused) and self._port.can_resume()
+        return bool(self.port.paused) and self.port.can_resume()

@@ -32,7 +32,7 @@ class MemberHandle:
         self._services = services
         self._maintenance = maintenance
         self._metrics = metrics
-        self._wake = wake
+        self.wake = wake
 
     def ask(self, method: str, call: Call, message: bytes) -> None:
         """Handle a Cluster or Maintenance request that did not arrive through gRPC."""
@@ -85,18 +85,18 @@ class MemberHandle:
         `then` gets whether it succeeded.
         """
         began = self._maintenance.leadership.let_another_lead(then)
-        self._wake()
+        self.wake()
         return began
 
     def hand_over(self, then: Callable[[], None]) -> None:
         """Transfer leadership if possible, then call `then` to continue the shutdown."""
         self._maintenance.leadership.hand_over(then)
-        self._wake()
+        self.wake()
 
     def leave(self) -> None:
         """End watches, lease keepalives and other endless streams. Send GOAWAY first."""
         self._services.leave()
-        self._wake()
+        self.wake()
 
     def repair_store(self) -> None:
         """Replace a damaged store at once. Call it after the loop is closed, before the files."""

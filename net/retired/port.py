@@ -1,6 +1,6 @@
 """The client port of releases 0.1.0 and 0.1.1, which was the member's loop too, from today's parts.
 
-`server.process.member` puts the same parts together for Trine itself.
+`server.process.assembly` puts the same parts together for Trine itself.
 """
 
 from collections.abc import Callable
@@ -76,7 +76,7 @@ class ClientPort(MemberHandle):
     def start(self, wake: Callable[[], None]) -> None:
         """Start the helper threads; `wake` makes the reactor run a turn."""
         driver: Any = self._driver
-        driver.clock_us, self._wake = self._now_us, wake
+        driver.clock_us, self.wake = self._now_us, wake
         host = ThreadHost(
             driver, helpers=self._helpers, password_helper=self._password_helper,
             now_us=self._now_us, wake=wake, flush=lambda: self.flush(),
@@ -90,6 +90,10 @@ class ClientPort(MemberHandle):
         """Stop the helper threads; requested syncs are completed first."""
         if self._loop is not None:
             self._loop.close()
+            return
+        self._frontend.close()
+        if self._peers is not None:
+            self._peers.close()
 
     def turn(self, now_ms: int) -> int | None:
         """Process everything that is waiting; return when the next turn is due."""

@@ -70,11 +70,20 @@ class HttpEndpoint:
         make_gateway: Callable[[InThread], Gateway] | None = None,
         status_pages: StatusPages | None = None,
         measure_machine: Callable[[], None] = lambda: None,
+        port: MemberHandle | None = None,
+        control: Control | None = None,
+        reactor: Callable[[], Reactor] | None = None,
     ) -> None:
-        """`make_gateway` is called at the first request to the gateway; None for no gateway."""
-        self.port: MemberHandle
-        self.reactor: Reactor
-        self.control: Control | None = None
+        """`make_gateway` is called at the first request to the gateway; None for no gateway.
+
+        `reactor` returns the reactor, which calls this endpoint and so is created after it. Only
+        programs written for release 0.1.1 omit `port` and `reactor`, and assign them.
+        """
+        if port is not None:
+            self.port = port
+        if reactor is not None:
+            self._reactor = reactor
+        self.control = control
         """Answers additional paths for members and for the owner of the directory."""
         self.status_pages = status_pages
         """Answers the status page, and the vitals that other members ask for."""
@@ -264,7 +273,7 @@ class HttpEndpoint:
         metrics.events_total = node.hub.events_sent
         self.port.measure()
         self.measure_machine()
-        reactor = self.reactor
+        reactor = self._reactor()
         metrics.connections = len(reactor)
         metrics.client_received_bytes_total = reactor.received_bytes_total
         metrics.client_sent_bytes_total = reactor.sent_bytes_total

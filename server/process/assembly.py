@@ -30,10 +30,12 @@ from net.observe.telemetry import DEBUG, Logger
 from net.transport.boundary import Boundary
 from net.transport.reactor import Reactor
 from net.transport.sockets import Sockets
+from net.transport.syncer import password_thread
 from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
 from server.process.departures import Departures
 from server.process.identity import member_id
+from server.process.member_view import ControlServices
 from server.process.monitor import MonitorRequests
 from server.process.platform import Platform
 from server.process.recover import Opened
@@ -55,6 +57,7 @@ class Assembled(NamedTuple):
     loop: MemberLoop
     handle: MemberHandle
     endpoint: HttpEndpoint
+    control: ControlServices
     reactor: Reactor
     departures: Departures | None
 
@@ -71,7 +74,7 @@ def assemble(
     """Create the parts of a member, and start its threads and its peers. Raises TlsConfigError."""
     driver, identity, metrics = opened.driver, opened.identity, opened.driver.metrics
     encoder = Encoder(cluster_id=identity.cluster_id, member_id=identity.member_id)
-    # Reactor and departures call the other parts, so they are created last, and called back late.
+    # Reactor and departures call the other parts, so they come last; closures refer to them.
     maintenance = _maintenance(
         config, driver, encoder, log, platform, boundary,
         on_removed=lambda: reactor.stop(REMOVED_MS), doctor=monitor.examine,
@@ -79,20 +82,23 @@ def assemble(
     )  # fmt: skip
     services = _services(config, metrics, maintenance, log, platform, boundary)
     handle = MemberHandle(services, maintenance, metrics, sockets.wake)
+    control = ControlServices(opened, handle, config, log, platform, wake=sockets.wake)
     endpoint = HttpEndpoint(
         driver, services, metrics, identity, access=config.access,
+        port=handle, control=control.control, reactor=lambda: reactor,
         make_gateway=partial(_gateway, config, services, platform) if config.has_gateway else None,
         status_pages=monitor.status_page, measure_machine=monitor.measure,
     )  # fmt: skip
-    endpoint.port = handle
     port = ClientPort(
         driver, services, encoder, settings=_http2_settings(config), http=endpoint,
         slow=SlowLog(log, metrics, config.slow_request_ms, config.slow_apply_ms),
         has_user_certificates=config.has_user_certificates, date=platform.date,
     )  # fmt: skip
     peers = platform.peers(config, opened, maintenance, log)
+    # A platform written for release 0.1.0 has no thread for passwords.
+    password_helper = getattr(platform, "password_helper", password_thread)
     host = ThreadHost(
-        driver, helpers=platform.helpers, password_helper=platform.password_helper,
+        driver, helpers=platform.helpers, password_helper=password_helper,
         now_us=platform.now_us, wake=sockets.wake, flush=lambda: reactor.flush(),
     )  # fmt: skip
     frontend = Frontend(driver, services, maintenance, port, handle)
@@ -101,11 +107,10 @@ def assemble(
         sockets, MemberApplication(loop, port, peers), log,
         now_ms=platform.now_ms, date=platform.date, boundary=boundary,
     )  # fmt: skip
-    endpoint.reactor = reactor
     departures = _departures(config, opened, handle, reactor, log)
     if peers is not None:
         peers.start(sockets.wake, port.dirty)
-    return Assembled(loop, handle, endpoint, reactor, departures)
+    return Assembled(loop, handle, endpoint, control, reactor, departures)
 
 
 def _departures(

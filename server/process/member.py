@@ -8,6 +8,7 @@ the parts, and `server.process.platform` is the system below them.
 import traceback
 from collections.abc import Sequence
 from functools import partial
+from inspect import signature
 
 import trio
 
@@ -22,6 +23,7 @@ from net.store.encrypted_disk import EncryptedDisk
 from net.store.errors import StoreError
 from net.transport.boundary import Boundary
 from net.transport.listen import ListenError
+from net.transport.sockets import Sockets
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
 from server.process.assembly import (
@@ -104,7 +106,7 @@ async def _run(
         rpc=rpc_table(has_handling=config.metrics_extensive), raft_engine=config.raft_engine
     )
     boundary = Boundary(log, metrics.internal_errors)
-    sockets = platform.listen(config, log, boundary)
+    sockets = _listen(platform, config, log, boundary)
     try:
         opened = platform.open(config, _node_config(config, platform), metrics, log)
         _require_own(config, opened)
@@ -118,9 +120,7 @@ async def _run(
         raise
     monitor = MonitorRequests()
     parts = assemble(config, opened, sockets, log, platform, boundary, monitor)
-    loop, handle, endpoint, reactor, departures = parts
-    services = ControlServices(opened, handle, config, log, platform, wake=reactor.wake)
-    endpoint.control = services.control
+    loop, handle, endpoint, services, reactor, departures = parts
     code = EXIT_FAILED
     try:
         async with trio.open_nursery() as nursery:
@@ -152,11 +152,18 @@ async def _run(
     return restart if restart is not None and code == EXIT_OK else code
 
 
+def _listen(platform: Platform, config: Config, log: Logger, boundary: Boundary) -> Sockets:
+    """Bind the listeners. A platform written for release 0.1.1 takes no boundary."""
+    if "boundary" in signature(platform.listen).parameters:
+        return platform.listen(config, log, boundary)
+    return platform.listen(config, log)
+
+
 def _start_upkeep(
     nursery: trio.Nursery, config: Config, running: Running, platform: Platform, log: Logger
 ) -> None:
     """Start the verification of the files and automatic compaction, if they are on."""
-    driver, handle = running.opened.driver, running.port
+    driver, handle = running.opened.driver, running.handle
     if config.verify_interval_ms:
         verifier = Verifier(driver, handle, log, running.reactor.wake)
         nursery.start_soon(verifier.run, config.verify_interval_ms)
@@ -199,7 +206,7 @@ def _start_rotation(
         from server.encryption.rotation import Rotation
 
         rotation = Rotation(
-            disk, driver, running.port, log, running.reactor.wake, platform.in_thread
+            disk, driver, running.handle, log, running.reactor.wake, platform.in_thread
         )
         nursery.start_soon(rotation.run, config.encryption.reload_ms)
 

@@ -127,7 +127,7 @@ class MemberMonitor:
             refresh=endpoint.refresh,
         )
         history = self._instruments.history
-        wake, boundary = endpoint.reactor.wake, endpoint.port.boundary
+        wake, boundary = endpoint.port.wake, endpoint.port.boundary
         return DoctorService(driver.node, examiner, history, self._nursery, wake, boundary)
 
 

@@ -68,7 +68,7 @@ class Running:
     """The parts of a running member."""
 
     opened: Opened
-    port: MemberHandle
+    handle: MemberHandle = field(alias="port")
     """What the tasks of the process can ask of the member."""
     reactor: Reactor
     make_monitor: Callable[[Callable[[], None]], MemberMonitor] | None = None
@@ -83,11 +83,11 @@ class Running:
         """
         if self.when_stopped is not None:
             self.when_stopped()
-        self.port.hand_over(lambda: self._leave(grace_ms))
+        self.handle.hand_over(lambda: self._leave(grace_ms))
 
     def _leave(self, grace_ms: int) -> None:
         self.reactor.stop(grace_ms)
-        self.port.leave()
+        self.handle.leave()
 
 
 class Platform(Protocol):
@@ -274,7 +274,7 @@ class OsPlatform:
         monitor = None if make is None else make(lambda: running.stop(GRACE_MS))
         nursery.start_soon(_each_second, monitor)
         readiness = Readiness(
-            running.opened.driver, running.port, log, self._manager,
+            running.opened.driver, running.handle, log, self._manager,
             urls=self._urls, wake=reactor.wake, now_ms=self.now_ms,
             on_ready=running.opened.log_recovered,
         )  # fmt: skip
