@@ -664,6 +664,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "Running.port": "server.retired.running.port",
         "System": "OsPlatform",
     },
+    "server.trust.trust_store": {"TrustStore.follow": "server.retired.trust.follow"},
     "sim.batches.pool": {"Patience": "TimeLimits"},
     "sim.consensus.raft_checker": {"Truth": "RaftChecker"},
     "sim.environment.machines": {"Provision": "Machines"},

@@ -122,12 +122,15 @@ IMPORT_SYSTEM = ("core/old_paths.py", "core/old_imports.py")
 """The files of the core that may touch more: they speak of modules that are no longer there."""
 
 CONSTRUCTORS = ("__init__", "__attrs_post_init__")
+_DROPPED = "the constructor sets it; a closed connection only drops it, to break a reference cycle"
 LATE_CALLBACKS = {
-    ("net/http2/outbound.py", "_wake"): "a closed connection drops it, to break a reference cycle",
-    ("net/http2/outbound.py", "_released"): "the same",
+    ("net/http2/outbound.py", "_wake"): _DROPPED,
+    ("net/http2/outbound.py", "_released"): _DROPPED,
     ("net/store/connection.py", "authorizer"): "apsw's connection takes it in no other way",
-    ("server/trust/trust_store.py", "_state"): "TLS needs the store before any data is loaded",
-    ("net/transport/http1.py", "_then"): "a pending answer is a future: its reader comes later",
+    ("net/transport/http1.py", "_then"): (
+        "the continuation of a future: a handler returns the future of one request, and only then "
+        "can its connection wait for it. An answer that comes first is kept"
+    ),
 }
 """The attributes with a function that may be assigned after construction, and why."""
 
@@ -226,6 +229,17 @@ def test_no_callback_is_assigned_after_construction() -> None:
     public = {name for names in own.values() for name in names if not name.startswith("_")}
     late = {(s.path, name) for s in live for name in late_callbacks(s.tree, public | own[s.path])}
     assert late == set(LATE_CALLBACKS)
+
+
+def test_a_member_is_put_together_by_constructors_alone() -> None:
+    composing = ("server/process/assembly.py", "server/process/member.py")
+    assert not [
+        f"{source.path}:{node.lineno}"
+        for source in sources("server")
+        if source.path in composing
+        for node in source.nodes
+        if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)
+    ]
 
 
 def test_each_way_to_assign_a_callback_late_is_noticed() -> None:

@@ -19,7 +19,6 @@ from core.management.commands import insert
 from core.management.database import Management
 from core.management.tables import TrustedKey
 from core.model.operations import MemberUpdate
-from core.mvcc.state import State
 from core.node import Node
 from net.observe.telemetry import Logger
 from net.transport.listen import PeerInfo
@@ -82,7 +81,7 @@ class Keeper:
         member = f"{parts.node.config.member_id:x}"
         self.own_key = self._files.own_key()
         self._own = TrustedKey(self.own_key, parts.config.name, member)
-        trust.follow(lambda: parts.node.state)
+        trust.attach(parts.node)
         trust.assume((*self._copy.keys, self._own))
 
     async def run(self) -> None:
@@ -90,8 +89,7 @@ class Keeper:
         try:
             await self._keep()
         finally:
-            # The trust store outlives a restart in this process, and must not hold the old data.
-            self._trust.follow(State)
+            self._trust.detach()
 
     async def _keep(self) -> None:
         async with trio.open_nursery() as nursery:

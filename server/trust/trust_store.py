@@ -7,7 +7,7 @@ order to get them. So it also accepts the keys of a copy, until it has caught up
 
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import Self
+from typing import Protocol, Self
 
 import attrs
 
@@ -76,17 +76,34 @@ class TrustCopy:
         ]
 
 
+class StateOwner(Protocol):
+    """The node of a running member. A received snapshot replaces its state."""
+
+    @property
+    def state(self) -> State:
+        """The applied state."""
+        ...
+
+
 class TrustStore:
-    """The keys that one member accepts. Threads that dial read it; the main thread changes it."""
+    """The keys that one member accepts. Threads that dial read it; the main thread changes it.
+
+    It lives as long as the process, because the TLS options refer to it. Each run of the member
+    attaches its node; without one the table is empty.
+    """
 
     def __init__(self, now_s: Callable[[], float] = time.time) -> None:
         self._now_s = now_s
-        self._state: Callable[[], State] = State
+        self._node: StateOwner | None = None
         self._assumed: Mapping[str, TrustedKey] = {}
 
-    def follow(self, state: Callable[[], State]) -> None:
-        """Read the table from this state from now on."""
-        self._state = state
+    def attach(self, node: StateOwner) -> None:
+        """Read the table from the state of this node from now on."""
+        self._node = node
+
+    def detach(self) -> None:
+        """Drop the node of a run that has ended, so that its data can be freed."""
+        self._node = None
 
     @property
     def has_assumed(self) -> bool:
@@ -103,7 +120,8 @@ class TrustStore:
 
     def find(self, fingerprint: str) -> TrustedKey | None:
         """Return the row of a key that is accepted."""
-        state = self._state()
+        node = self._node
+        state = State() if node is None else node.state
         key = state.management.get(TrustedKey, fingerprint) or self._assumed.get(fingerprint)
         if key is None or (key.member and int(key.member, 16) in state.removed):
             return None
