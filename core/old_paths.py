@@ -447,6 +447,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "BEYOND": "FUTURE_OFFSET",
     },
     "net.backup.saving": {"here": "save_in_process", "beside": "save_in_subprocess"},
+    "net.etcd.auth": {"AuthService.begin": "net.retired.services.begin_auth"},
     "net.etcd.cluster": {"Cluster.begin": "net.retired.services.begin_cluster"},
     "net.etcd.fast_decode": {"usual_put": "decode_put", "usual_txn": "decode_txn"},
     "net.etcd.maintenance": {"Maintenance.is_mute": "is_learner"},

@@ -33,7 +33,7 @@ from core.model.errors import (
     UNIMPLEMENTED,
     Failure,
 )
-from core.model.operations import Barrier, PlainQuery
+from core.model.operations import Barrier
 from core.node import Node
 from net.etcd.calls import Call, Onward
 from net.etcd.credentials import Credentials, signed
@@ -53,7 +53,7 @@ METHODS = [
 
 
 class AuthService:
-    """Serves the Auth methods of one member."""
+    """Serves the Auth methods of one member. `net.pb.rpcs` names the method of each RPC."""
 
     def __init__(
         self,
@@ -82,21 +82,6 @@ class AuthService:
         self._node = node
         self._encode = encode
 
-    def begin(self, method: str, call: Call, message: bytes) -> None:
-        """Start one request."""
-        match method.rsplit("/", 1)[-1]:
-            case "Authenticate":
-                request = pb.AuthenticateRequest.FromString(message)
-                self.logins.begin(call, request.name, request.password)
-            case "UserAdd":
-                self._add_user(call, pb.AuthUserAddRequest.FromString(message))
-            case "UserChangePassword":
-                self._change_password(call, pb.AuthUserChangePasswordRequest.FromString(message))
-            case name if name in _QUERIES:
-                self._give(call, QueryReceived(call, _query(name, message)))
-            case name:
-                self._offer(call, change_of(name, message))
-
     def tick(self, now_ms: int) -> None:
         """Check the passwords whose delay is over."""
         self.logins.queue.tick(now_ms)
@@ -106,15 +91,52 @@ class AuthService:
         """When `tick` must be called; None for never."""
         return self.logins.queue.next_due_ms()
 
+    def authenticate(self, call: Call, message: bytes) -> None:
+        """Auth.Authenticate."""
+        request = pb.AuthenticateRequest.FromString(message)
+        self.logins.begin(call, request.name, request.password)
+
+    # Queries.
+
+    def status(self, call: Call, _message: bytes) -> None:
+        """Auth.AuthStatus."""
+        self._give(call, QueryReceived(call, AuthStatus()))
+
+    def user_get(self, call: Call, message: bytes) -> None:
+        """Auth.UserGet."""
+        name = pb.AuthUserGetRequest.FromString(message).name
+        self._give(call, QueryReceived(call, UserGet(name)))
+
+    def user_list(self, call: Call, _message: bytes) -> None:
+        """Auth.UserList."""
+        self._give(call, QueryReceived(call, UserList()))
+
+    def role_get(self, call: Call, message: bytes) -> None:
+        """Auth.RoleGet."""
+        role = pb.AuthRoleGetRequest.FromString(message).role
+        self._give(call, QueryReceived(call, RoleGet(role)))
+
+    def role_list(self, call: Call, _message: bytes) -> None:
+        """Auth.RoleList."""
+        self._give(call, QueryReceived(call, RoleList()))
+
     # Changes of users and roles.
 
-    def _add_user(self, call: Call, request: pb.AuthUserAddRequest) -> None:
+    def change(self, name: str, call: Call, message: bytes) -> None:
+        """Propose the change of an RPC that has no password; `name` is the RPC's bare name."""
+        self._offer(call, change_of(name, message))
+
+    def user_add(self, call: Call, message: bytes) -> None:
+        """Auth.UserAdd."""
+        request = pb.AuthUserAddRequest.FromString(message)
         if request.options.no_password:
             self._offer(call, UserAdd(request.name, b"", True))
             return
         self._hash(call, request.password, partial(UserAdd, request.name))
 
-    def _change_password(self, call: Call, request: pb.AuthUserChangePasswordRequest) -> None:
+    def user_change_password(self, call: Call, message: bytes) -> None:
+        """Auth.UserChangePassword."""
+        request = pb.AuthUserChangePasswordRequest.FromString(message)
         if request.password:
             self._hash(call, request.password, partial(UserChangePassword, request.name))
         else:
@@ -176,24 +198,7 @@ class AuthService:
         self.inputs.append(given)
 
 
-def _query(name: str, message: bytes) -> PlainQuery:
-    match name:
-        case "AuthStatus":
-            return AuthStatus()
-        case "UserGet":
-            return UserGet(pb.AuthUserGetRequest.FromString(message).name)
-        case "UserList":
-            return UserList()
-        case "RoleGet":
-            return RoleGet(pb.AuthRoleGetRequest.FromString(message).role)
-        case _:
-            return RoleList()
-
-
-_QUERIES = frozenset(("AuthStatus", "UserGet", "UserList", "RoleGet", "RoleList"))
-
-
-# What programs of the first release import. Trine itself does not use it.
+# For programs of release 0.1.0. Trine itself does not use it.
 
 NO_USERS = Failure(
     UNIMPLEMENTED,

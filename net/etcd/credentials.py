@@ -5,6 +5,7 @@ Asked only while auth is enabled. What the user may do is decided by the core.
 
 from collections.abc import Mapping
 from hashlib import sha256
+from inspect import signature
 from typing import NamedTuple, Protocol
 
 from core.auth.permissions import ANONYMOUS, Identity, keyless_refusal, root_refusal
@@ -111,7 +112,7 @@ class Credentials:
                 # The core refuses such a token for keys. For root's calls it looks at the name
                 # alone, and all releases must apply the log alike: so the check is here.
                 holder = node.state.auth.users.get(found.name)
-                if holder is None or not self.signed.is_for(text, holder.password_hash):
+                if holder is None or not _is_for(self.signed, text, holder.password_hash):
                     return AUTH_OLD_REVISION
         else:
             user = node.tokens.user_of(node.state.auth, text, node.now_ms)
@@ -129,6 +130,20 @@ class Credentials:
             )
             return INVALID_AUTH_TOKEN
         return found
+
+
+def sign(
+    tokens: SignedTokens, user: str, auth_revision: int, password_hash: bytes
+) -> str | Failure:
+    """Return a token for a user. A signer written for release 0.1.1 takes no password hash."""
+    if "password_hash" in signature(tokens.sign).parameters:
+        return tokens.sign(user, auth_revision, password_hash)
+    return tokens.sign(user, auth_revision)
+
+
+def _is_for(tokens: SignedTokens, text: str, password_hash: bytes) -> bool:
+    """Whether a token was given for this password; never with a signer of release 0.1.1."""
+    return hasattr(tokens, "is_for") and tokens.is_for(text, password_hash)
 
 
 def signed(given: DriverInput, who: Identity) -> DriverInput:

@@ -22,7 +22,7 @@ from core.model.errors import (
 from core.model.operations import Barrier
 from core.node import Node
 from net.etcd.calls import Call
-from net.etcd.credentials import Credentials
+from net.etcd.credentials import Credentials, sign
 from net.etcd.encode import Encoder
 from net.etcd.login_queue import FREE_FAILURES, LoginQueue, Source
 from net.etcd.passwords import PasswordJobs
@@ -146,7 +146,7 @@ class _Login(Call):
         def job() -> str | Failure | None:
             if not is_right(password, password_hash):
                 return AUTH_FAILED
-            return None if signed is None else signed.sign(name, revision, password_hash)
+            return None if signed is None else sign(signed, name, revision, password_hash)
 
         if not logins.passwords.run_for(self, job, self._checked):
             self._give_up(TOO_MANY_REQUESTS)

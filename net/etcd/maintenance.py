@@ -49,7 +49,7 @@ from net.faultpoint import faultpoint
 from net.integrity.repair import StoreRepair
 from net.observe.telemetry import Logger
 from net.pb import doctor_pb2, rpc_pb2 as pb
-from net.pb.rpcs import RPCS, Rpc
+from net.pb.rpcs import RPCS, answerer
 from net.store.connection import is_real
 from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreClosed, StoreDamaged
@@ -101,7 +101,6 @@ _VERSION_PART = re.compile("[0-9]{1,18}")
 CLUSTER_VERSION = "3.7"
 ETCD_VERSION = "3.7.0"
 """The version in Status. It is 3.7 because clients use it to detect RangeStream."""
-_SHARED = ("serve_auth", "serve_doctor")
 
 _Handler = Callable[[Call, bytes], None]
 
@@ -187,18 +186,15 @@ class Maintenance:
         self._snapshots = 0
         self._next_pieces_ms = 0
         self.repair = StoreRepair(driver, self, log, directory=directory, vfs=vfs)
-        rows = {path.rpartition("/")[2]: rpc for path, rpc in RPCS.items() if rpc.answered_by}
-        self._handlers = {name: self._handler(name, rpc) for name, rpc in rows.items()}
+        self._handlers: dict[str, _Handler] = {
+            path.rpartition("/")[2]: answerer(self, path)
+            for path, rpc in RPCS.items()
+            if rpc.answered_by
+        }
 
     def begin(self, method: str, call: Call, message: bytes) -> None:
         """Start a request that the member answers itself, by its gRPC path or its bare name."""
         self._handlers[method.rpartition("/")[2]](call, message)
-
-    def _handler(self, name: str, rpc: Rpc) -> _Handler:
-        """Return the method that a row names; one that serves several RPCs also gets the name."""
-        handler = attrgetter(rpc.answered_by)(self)
-        found: _Handler = partial(handler, name) if rpc.answered_by in _SHARED else handler
-        return found
 
     def status(self, call: Call, _message: bytes) -> None:
         """Maintenance.Status."""
@@ -221,10 +217,6 @@ class Maintenance:
         assert isinstance(call, StreamCall), "INV-STREAM-STATE"
         self._snapshot_calls.append(call)
         self._begin_snapshots()
-
-    def serve_auth(self, name: str, call: Call, message: bytes) -> None:
-        """Start a request of the service Auth."""
-        self.auth.begin(name, call, message)
 
     def serve_doctor(self, name: str, call: Call, message: bytes) -> None:
         """Start a request of the service Doctor."""

@@ -3,8 +3,10 @@
 `net.etcd.services` and `net.etcd.maintenance` look up every handler when they are constructed.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum, auto
+from functools import partial
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from net.http2.stream import Kind
@@ -57,8 +59,20 @@ def _diagnostic(answered_by: str, caller: Caller) -> Rpc:
     return Rpc("administer", answered_by, caller=caller, on_learner=True, is_diagnostic=True)
 
 
-def _auth(metric: str, caller: Caller = Caller.PERMITTED) -> Rpc:
-    return Rpc("administer", "serve_auth", caller=caller, metric=metric)
+def _auth(method: str, metric: str, caller: Caller = Caller.PERMITTED) -> Rpc:
+    """Return the row of a method of `net.etcd.auth.AuthService`."""
+    return Rpc("administer", f"auth.{method}", caller=caller, metric=metric)
+
+
+_SHARED: Final = ("auth.change", "serve_doctor")
+"""The methods that answer several RPCs, and take the RPC's bare name first."""
+
+
+def answerer(owner: object, path: str) -> Callable[..., None]:
+    """Return the method of `owner` that the row of a path names; it takes call and message."""
+    answered_by = RPCS[path].answered_by
+    method: Callable[..., None] = attrgetter(answered_by)(owner)
+    return partial(method, path.rpartition("/")[2]) if answered_by in _SHARED else method
 
 
 _KV: Final = "/etcdserverpb.KV/"
@@ -99,23 +113,23 @@ RPCS: Final[Mapping[str, Rpc]] = {
     _CLUSTER + "MemberUpdate": _member("cluster.member_update", Caller.CONFIRMED_ROOT),
     _CLUSTER + "MemberList": _member("cluster.member_list", Caller.USER),
     _CLUSTER + "MemberPromote": _member("cluster.member_promote", Caller.CONFIRMED_ROOT),
-    _AUTH + "AuthEnable": _auth("AuthEnable"),
-    _AUTH + "AuthDisable": _auth("AuthDisable"),
-    _AUTH + "AuthStatus": _auth("AuthStatus"),
-    _AUTH + "Authenticate": _auth("Authenticate", Caller.ANYONE),
-    _AUTH + "UserAdd": _auth("AuthUserAdd"),
-    _AUTH + "UserGet": _auth("AuthUserGet"),
-    _AUTH + "UserList": _auth("AuthUserList"),
-    _AUTH + "UserDelete": _auth("AuthUserDelete"),
-    _AUTH + "UserChangePassword": _auth("AuthUserChangePassword"),
-    _AUTH + "UserGrantRole": _auth("AuthUserGrantRole"),
-    _AUTH + "UserRevokeRole": _auth("AuthUserRevokeRole"),
-    _AUTH + "RoleAdd": _auth("AuthRoleAdd"),
-    _AUTH + "RoleGet": _auth("AuthRoleGet"),
-    _AUTH + "RoleList": _auth("AuthRoleList"),
-    _AUTH + "RoleDelete": _auth("AuthRoleDelete"),
-    _AUTH + "RoleGrantPermission": _auth("AuthRoleGrantPermission"),
-    _AUTH + "RoleRevokePermission": _auth("AuthRoleRevokePermission"),
+    _AUTH + "AuthEnable": _auth("change", "AuthEnable"),
+    _AUTH + "AuthDisable": _auth("change", "AuthDisable"),
+    _AUTH + "AuthStatus": _auth("status", "AuthStatus"),
+    _AUTH + "Authenticate": _auth("authenticate", "Authenticate", Caller.ANYONE),
+    _AUTH + "UserAdd": _auth("user_add", "AuthUserAdd"),
+    _AUTH + "UserGet": _auth("user_get", "AuthUserGet"),
+    _AUTH + "UserList": _auth("user_list", "AuthUserList"),
+    _AUTH + "UserDelete": _auth("change", "AuthUserDelete"),
+    _AUTH + "UserChangePassword": _auth("user_change_password", "AuthUserChangePassword"),
+    _AUTH + "UserGrantRole": _auth("change", "AuthUserGrantRole"),
+    _AUTH + "UserRevokeRole": _auth("change", "AuthUserRevokeRole"),
+    _AUTH + "RoleAdd": _auth("change", "AuthRoleAdd"),
+    _AUTH + "RoleGet": _auth("role_get", "AuthRoleGet"),
+    _AUTH + "RoleList": _auth("role_list", "AuthRoleList"),
+    _AUTH + "RoleDelete": _auth("change", "AuthRoleDelete"),
+    _AUTH + "RoleGrantPermission": _auth("change", "AuthRoleGrantPermission"),
+    _AUTH + "RoleRevokePermission": _auth("change", "AuthRoleRevokePermission"),
     "/trinepb.Doctor/Examine": _diagnostic("serve_doctor", Caller.ANYONE),
     "/trinepb.Doctor/CountHistory": _diagnostic("serve_doctor", Caller.ANYONE),
     "/v3lockpb.Lock/Lock": _CONCURRENCY,

@@ -4,17 +4,18 @@ from net.etcd.auth import AuthService
 from net.etcd.calls import Call
 from net.etcd.credentials import Credentials
 from net.observe.telemetry import SILENT
+from net.pb.rpcs import answerer
 from tests.support.wire_world import NoMember, WireWorld
 
 
 class _Auth(NoMember):
     """Passes requests of the Auth service on; there is no other administration."""
 
-    service: AuthService
+    auth: AuthService
 
     def begin(self, method: str, call: Call, message: bytes) -> None:
         if method.startswith("/etcdserverpb.Auth/"):
-            self.service.begin(method, call, message)
+            answerer(self, method)(call, message)
         else:
             super().begin(method, call, message)
 
@@ -25,7 +26,7 @@ class UserWorld(WireWorld):
     def __init__(self) -> None:
         administration = _Auth()
         super().__init__(administration=administration)
-        self._auth = administration.service = AuthService(
+        self._auth = administration.auth = AuthService(
             self.node,
             Credentials(self.node, SILENT),
             self._encoder.answer,
