@@ -11,7 +11,9 @@ import pytest
 from google.protobuf.message import DecodeError
 from hypothesis import given, strategies as st
 
+from core.apply.usual_puts import usual_puts
 from core.model.checks import check_put, check_txn
+from core.model.codec import ProposalId, Proposed
 from core.model.operations import Put, Txn, is_readonly
 from net.etcd.fast_decode import decode_put, decode_txn
 from net.pb import decode, rpc_pb2 as pb
@@ -37,6 +39,11 @@ def txn_of(key: bytes, revision: int, put: pb.PutRequest | None, reads: bool) ->
     return pb.TxnRequest(compare=[compare], success=[done], failure=[get] if reads else [])
 
 
+def is_usual(command: Put | Txn) -> bool:
+    """Whether the core applies a command in its loop for usual puts."""
+    return usual_puts([Proposed(ProposalId(1, 1), command)]) != [None]
+
+
 def judge_put(message: bytes) -> bool:
     """Compare one message with protobuf; return whether the fast decoder read it."""
     found = decode_put(message)
@@ -44,6 +51,7 @@ def judge_put(message: bytes) -> bool:
         return False
     assert repr(found) == repr(decode.put_command(pb.PutRequest.FromString(message)))
     assert check_put(found) is None
+    assert is_usual(found)
     return True
 
 
@@ -55,6 +63,8 @@ def judge_txn(message: bytes) -> bool:
     assert repr(found) == repr(decode.txn_command(pb.TxnRequest.FromString(message)))
     assert check_txn(found, 1) is None
     assert not is_readonly(found)
+    (compare,), (write,), _ = found
+    assert is_usual(found) == (isinstance(write, Put) and write.key == compare.key)
     return True
 
 
