@@ -6,7 +6,7 @@ None. So a message that is accepted here means the same to any protobuf parser. 
 `core.model.checks`, because a branch has at most one operation.
 
     put    key value? lease?
-    txn    if MOD of key = revision, then any such put or delete of key, else nothing or range of key
+    txn    if MOD of key = revision, then any put or a delete of key, else nothing or range of key
 
 It only parses: it returns the commands that protobuf would, and `core.apply.usual_puts` alone
 decides how they are applied.
