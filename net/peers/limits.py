@@ -67,7 +67,8 @@ this disk for seconds."""
 LOAD_SLICES: Final = 16
 """Slices of a received state that one job loads: 8192 rows each, 40 to 100 ms together."""
 BACKUP_KEPT_MS: Final = 60_000
-"""How long a sent snapshot is kept, so that an interrupted transfer can continue."""
+"""How long a sent snapshot and a received part are kept, so that an interrupted transfer can
+continue."""
 STALL_MS: Final = 30_000
 """A transfer fails after its receiver was silent for this long."""
 LOAD_BYTES_PER_MS: Final = 4_000

@@ -91,6 +91,8 @@ class _Receiving:
     part: Part
     began_ms: int
     is_writing: bool = False
+    broken_ms: int = 0
+    """When it was interrupted."""
 
 
 @frozen
@@ -152,7 +154,7 @@ class Snapshots:
     # For the port.
 
     def tick(self, now_ms: int) -> int | None:
-        """Continue sending; delete a backup that was unused for long.
+        """Continue sending; delete a backup or a received part that was unused for long.
 
         Return the time of the next call in ms, None for never.
         """
@@ -170,6 +172,10 @@ class Snapshots:
         if kept is not None and not kept.readers and now_ms - kept.idle_ms >= BACKUP_KEPT_MS:
             self._kept = None
             self._free(kept)
+        broken = self._broken
+        if broken is not None and now_ms - broken.broken_ms >= BACKUP_KEPT_MS:
+            self._broken = None
+            self.jobs.append((Job("free", broken.part.discard), _nothing))
         return due
 
     def send(self, peer: int, index: int) -> None:
@@ -197,9 +203,7 @@ class Snapshots:
             self._sent(peer, well=False)
         receiving = self._receiving
         if receiving is not None and receiving.peer == peer:
-            receiving.peer = 0
-            if not receiving.is_writing:
-                self._break_off(receiving)
+            self._lose_sender(receiving)
 
     def arrived(self, peer: int, body: bytes) -> None:
         """Handle a snapshot message. Raises FrameError for a malformed or unexpected one."""
@@ -438,11 +442,17 @@ class Snapshots:
         ):
             return  # The message belongs to a transfer that has ended.
         if isinstance(message, Stop):
-            self.link_down(peer)
+            self._lose_sender(receiving)
             return
         receiving.incoming.take(message)
         if not receiving.is_writing:
             self._write(receiving)
+
+    def _lose_sender(self, receiving: _Receiving) -> None:
+        """Stop receiving, once a write under way has ended. A transfer to that member goes on."""
+        receiving.peer = 0
+        if not receiving.is_writing:
+            self._break_off(receiving)
 
     def _write(self, receiving: _Receiving) -> None:
         batch = receiving.incoming.batch()
@@ -471,7 +481,7 @@ class Snapshots:
         """Handle the loss of the link: keep what was received, for another transfer."""
         self._received(receiving, well=False)
         self.maintenance.is_receiving = False
-        self._broken = receiving
+        self._broken, receiving.broken_ms = receiving, self._now_ms
 
     def _received(self, receiving: _Receiving, *, well: bool) -> None:
         """Record the end of a transfer in the metrics."""
