@@ -33,6 +33,9 @@ class Part(NamedTuple):
 _NODE: Final = ("core/node", "core/model/", "core/events/", "core/apply/machine")
 _STORED: Final = ("core/mvcc/", "net/event_loop/store_buffer", "net/event_loop/rows")
 _JOBS: Final = ("net/etcd/maintenance", "net/backup/saving", "net/integrity/", "server/encryption/")
+_GREETING: Final = tuple(
+    f"net/peers/{name}" for name in ("mesh", "connection", "greeter", "hello", "identity")
+)
 
 PARTS: Final[Mapping[str, Part]] = {
     "raft": Part(8, 180, ("net/raft/",)),
@@ -51,6 +54,9 @@ PARTS: Final[Mapping[str, Part]] = {
     "store": Part(6, 220, (*_STORED, "net/store/", "net/encryption/")),
     "maintenance": Part(9, 600, (*_JOBS, "net/event_loop/", "net/store/", "net/peers/s")),
     "peers": Part(1, 20, ("net/peers/",)),
+    "transfers": Part(3, 90, ("net/peers/s", "net/store/installing", "net/store/seal")),
+    "dials": Part(0.2, 10, ("net/peers/dial",)),
+    "greetings": Part(1.5, 25, (*_GREETING, "core/cluster/removal")),
 }
 
 

@@ -20,7 +20,8 @@ EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections", "copies")
 """What a plan can have beside its workload and its faults: `sim.generation.extras`."""
 FUZZERS: Final = (
     "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
-    "compactor", "follower", "alone", "journal", "store", "peers", "maintenance",
+    "compactor", "follower", "alone", "journal", "store", "peers", "maintenance", "transfers",
+    "dials", "greetings",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"

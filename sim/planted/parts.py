@@ -9,6 +9,7 @@ from core.apply import management
 from core.apply.agreement import Agreement
 from core.auth.tokens import Tokens
 from core.cluster.peer_status import PeerStatus
+from core.cluster.removal import RemovalReports
 from core.events import inputs
 from core.model.incremental import Steps
 from core.model.records import Version
@@ -21,8 +22,10 @@ from core.requests.long_reads import LongReads
 from core.watch.hub import WatchHub
 from net.etcd import maintenance
 from net.journal import Journal, recovery
+from net.peers import dial, stream
 from net.peers.connection import PeerConnection
 from net.peers.mesh import Mesh
+from net.peers.snapshots import Snapshots
 from net.raft.engine import RaftEngine
 from net.raft.log import RaftLog
 from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
@@ -245,4 +248,61 @@ def replaced_connections_are_not_reported() -> Generator[None]:
         opened(mesh, connection)
 
     with swapped(Mesh, "opened", seamless):
+        yield
+
+
+@_found_by("transfers", seed=5, budget=10)
+def interrupted_transfers_start_again() -> Generator[None]:
+    """A snapshot whose link broke is received again from its first byte."""
+
+    def never(*_: object) -> bool:
+        return False
+
+    with swapped(stream.SnapshotOffer, "is_same", never):
+        yield
+
+
+@_found_by("transfers", seed=3, budget=15)
+def received_parts_are_kept() -> Generator[None]:
+    """The part of a snapshot that is never continued stays on the disk until the next start."""
+    tick = Snapshots.tick
+
+    def hopeful(snapshots: Snapshots, now_ms: int) -> int | None:
+        if snapshots._broken is not None:
+            snapshots._broken.broken_ms = now_ms
+        return tick(snapshots, now_ms)
+
+    with swapped(Snapshots, "tick", hopeful):
+        yield
+
+
+@_found_by("transfers", seed=6, budget=20)
+def stops_end_both_directions() -> Generator[None]:
+    """A member whose sender gives up also drops its own transfer to it, and does not tell it."""
+    arrived = Snapshots.arrived
+
+    def thorough(snapshots: Snapshots, peer: int, body: bytes) -> None:
+        arrived(snapshots, peer, body)
+        if isinstance(stream.decode(body), stream.Stop):
+            snapshots.link_down(peer)
+
+    with swapped(Snapshots, "arrived", thorough):
+        yield
+
+
+@_found_by("dials")
+def plaintext_leaves_the_machine() -> Generator[None]:
+    """A member dials another machine without TLS, although no flag allows it."""
+    with swapped(dial, "is_loopback", bool):
+        yield
+
+
+@_found_by("greetings", budget=6)
+def one_report_of_a_removal_is_believed() -> Generator[None]:
+    """A member shuts down as soon as one other end says that it was removed."""
+
+    def credulous(*_: object) -> bool:
+        return True
+
+    with swapped(RemovalReports, "are_believed", credulous):
         yield

@@ -17,7 +17,7 @@ from sim.planted import BUGS
 @pytest.mark.full
 @pytest.mark.parametrize("name", FUZZERS)
 def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
-    runs = [fuzz(name, seed) for seed in range(6 if name == "maintenance" else 20)]
+    runs = [fuzz(name, seed) for seed in range(6 if name in ("maintenance", "transfers", "greetings") else 20)]
     assert [each.broken for each in runs] == [""] * len(runs)
     assert runs[3].lines() == fuzz(name, 3).lines() != runs[4].lines()
 
