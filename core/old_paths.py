@@ -667,6 +667,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "server.trust.trust_store": {"TrustStore.follow": "server.retired.trust.follow"},
     "sim.batches.pool": {"Patience": "TimeLimits"},
+    "sim.consensus.engines": {"engine_of(ledger)": "elections"},
     "sim.consensus.raft_checker": {"Truth": "RaftChecker"},
     "sim.environment.machines": {"Provision": "Machines"},
     "sim.plans.fault_kinds": {
@@ -689,8 +690,14 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "sim.planted.durability": {"ENDURING": "DURABILITY"},
     "sim.planted.liveness": {"LIVING": "LIVENESS"},
     "sim.planted.responses": {"TELLING": "RESPONSES"},
+    "sim.tier_1.member": {
+        "Member.ledger": "elections",
+        "PERFECT_TURN_US": "sim.consensus.engines.PERFECT_TURN_US",
+    },
     "sim.tier_1.papers": {"greet": "sim.retired.greet"},
+    "sim.tier_1.tier1": {"Tier1Cluster.ledger": "elections"},
     "sim.tier_2.platform": {"SimGround": "SimPlatform"},
+    "sim.tier_2.tier2": {"Tier2Cluster.ledger": "elections"},
 }
 """For each module of today: the public names that were renamed in it, and what they are now.
 

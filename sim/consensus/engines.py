@@ -1,7 +1,7 @@
 """Creates the engine that orders a run's log, and the configuration of its members.
 
 The perfect log has no elections: its ledger chooses leaders, and checks the log. Raft engines elect
-their own leaders, and `raft_checker` checks them.
+their own leaders, and `raft_checker` checks them. Only this package knows the difference.
 
 "local" is Raft as a member without a peer URL runs it.
 
@@ -30,10 +30,12 @@ from net.raft.replicator import Entry, LogBounds, Replicator
 from sim.client_wire.words import peer_url
 from sim.consensus import perfect_messages
 from sim.consensus.configuration_rule import NewestConfiguration
+from sim.consensus.elections import Elections, OwnElections
 from sim.consensus.ledger import Ledger
 from sim.consensus.perfect import PerfectEngine
 from sim.consensus.perfect_log import KEPT_ENTRIES
 from sim.consensus.raft_checker import RaftChecker, Watched
+from sim.environment.network import Network
 from sim.histories.ops import Admin
 from sim.plans.plan import Options
 
@@ -43,6 +45,36 @@ ELECTION_MS: Final = 1000
 LEARNERS_MAX: Final = 2
 KEPT_BYTES: Final = 1 << 20
 """Members keep few entries behind a snapshot. Otherwise no follower would ever need one."""
+PERFECT_TURN_US: Final = (1_000, 8_000)
+"""Bounds of a turn in tier 1 on the perfect log. Each machine draws its own value."""
+
+
+def elections_of(
+    options: Options,
+    network: Network,
+    *,
+    leader: Callable[[], int | None],
+    hand_over: Callable[[int, int], None],
+    wake: Callable[[int], None],
+) -> Elections:
+    """Return the elections of a run. `wake` makes the engine on a machine take a step.
+
+    The functions are as for `OwnElections`.
+    """
+    if not _is_perfect(options):
+        return OwnElections(network, leader, hand_over)
+
+    def can_talk(a: int, b: int) -> bool:
+        return a != b and ledger.stopped.isdisjoint((a, b)) and network.is_free(a - 1, b - 1)
+
+    ids = tuple(range(1, network.size + 1))
+    ledger = Ledger(network.world, ids, can_talk, lambda member: wake(member - 1))
+    return ledger
+
+
+def turn_us_of(options: Options, chance: Random, usual_us: int) -> int:
+    """Return how long a turn of a machine takes in tier 1."""
+    return chance.randint(*PERFECT_TURN_US) if _is_perfect(options) else usual_us
 
 
 def engine_of(
@@ -52,7 +84,7 @@ def engine_of(
     *,
     base: tuple[int, int],
     entries: Sequence[Entry],
-    ledger: Ledger,
+    elections: Elections,
     truth: RaftChecker,
     chance: Callable[[], Random],
     lossy: bool = False,
@@ -93,16 +125,17 @@ def engine_of(
             newest = NewestConfiguration(member_id, bounds.members, later)
             return Watched(engine, member_id, truth, newest, (bounds, entries))
         case _:
+            assert isinstance(elections, Ledger), "the perfect log needs its ledger"
             perfect = PerfectEngine(
                 member_id,
-                ledger,
+                elections,
                 bounds,
                 base=base,
                 entries=entries,
                 message_bytes=options.pack_bytes,
                 lossy=lossy,
             )
-            ledger.engines[member_id] = perfect
+            elections.engines[member_id] = perfect
             return perfect
 
 
@@ -163,4 +196,13 @@ def change_asked(op: Admin) -> MembersChange | None:
 
 def kind_of(options: Options) -> Callable[[bytes], str]:
     """Return the function that names the engine's messages in traces."""
-    return messages.kind_of if options.is_raft else perfect_messages.kind_of
+    return messages.kind_of if options.is_raft else kind_without_mesh
+
+
+def kind_without_mesh(data: bytes) -> str:
+    """Return the name of a message between members that the simulated network links by itself."""
+    return perfect_messages.kind_of(data)
+
+
+def _is_perfect(options: Options) -> bool:
+    return not options.is_raft and options.engine != "local"

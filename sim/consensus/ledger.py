@@ -66,7 +66,7 @@ class Candidate(Protocol):
 
 @define
 class Ledger:
-    """The ledger of one run. It uses members' ids, as engines do."""
+    """The `sim.consensus.elections.Elections` of one run. It uses members' ids, as engines do."""
 
     world: World
     ids: tuple[int, ...]
@@ -116,6 +116,17 @@ class Ledger:
     def begin(self) -> None:
         """Begin to check the leaders and members regularly."""
         self._look()
+
+    def paused(self, member: int, *, on: bool) -> None:
+        """Note that a member's process is stopped, or goes on."""
+        if on:
+            self.stopped.add(member)
+        else:
+            self.stopped.discard(member)
+
+    def fell(self, member: int) -> None:
+        """Forget the engine of a member that has ended."""
+        self.engines.pop(member, None)
 
     def _look(self) -> None:
         self.world.after(LOOK_MS, self._look)

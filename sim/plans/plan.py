@@ -48,8 +48,8 @@ class Options:
     """The parameters of a run, drawn anew for each seed (swarm testing)."""
 
     members: int = 3
-    engine: str = "perfect"
-    """"perfect", "local" (one member, without a peer URL), or an engine of `RAFT_ENGINES`."""
+    engine: str = "raft"
+    """One of `sim.consensus.engines`: mostly of `RAFT_ENGINES`, or "local" (no peer URL)."""
     spares: int = 0
     """Machines that are not members at first; membership changes add them."""
     voters: int = 0

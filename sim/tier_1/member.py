@@ -65,8 +65,8 @@ from server.process.peering import LogRoster
 from sim.audit.members import OBSERVED, one_by_one
 from sim.audit.offers import Offers
 from sim.client_wire.words import raw, request
-from sim.consensus.engines import change_asked, engine_of, kind_of, node_config
-from sim.consensus.ledger import Ledger
+from sim.consensus.elections import Elections
+from sim.consensus.engines import change_asked, engine_of, kind_of, node_config, turn_us_of
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.alarm import NEVER_US, Alarm
 from sim.environment.network import Network
@@ -92,8 +92,6 @@ TURN_US = 1_000
 
 It corresponds to the duration of a busy member's turn, in which syncs complete and messages arrive.
 """
-PERFECT_TURN_US = (1_000, 8_000)
-"""The same for the perfect log. Each machine draws its own value."""
 JOB_US = 2_000
 JOB_TIMES_MAX = 50
 """A job of a helper thread takes between `JOB_US` and this many times that."""
@@ -113,7 +111,7 @@ class Member:
         number: int,
         world: World,
         network: Network,
-        ledger: Ledger,
+        ledger: Elections,  # Released programs may pass it by this name.
         truth: RaftChecker,
         options: Options,
         surroundings: Surroundings,
@@ -122,7 +120,7 @@ class Member:
         self.id = number + 1
         self.world = world
         self.network = network
-        self.ledger = ledger
+        self.elections = ledger
         self.truth = truth
         self.options = options
         self.surroundings = surroundings
@@ -135,8 +133,7 @@ class Member:
         self.clock = MemberClock(world)
         self.clock.boot(self.chance.randrange(1_000_000_000))
         self.clock.set_rate(self.chance.randint(-options.drift_ppm, options.drift_ppm))
-        is_perfect = options.engine == "perfect"
-        self._turn_us = self.chance.randint(*PERFECT_TURN_US) if is_perfect else TURN_US
+        self._turn_us = turn_us_of(options, self.chance, TURN_US)
         self.life = 0
         self.is_up = False
         self.holds = 0
@@ -148,7 +145,7 @@ class Member:
         self.driver: Driver
         self.greeter: Greeter
         self._links: Links1 | None = None
-        """The connections of a life with a Raft engine. The network links the perfect log."""
+        """The connections of a life with a Raft engine. The network links others by itself."""
         self._told_by: Sequence[Contact] = ()
         """The members that told it to join again."""
         self._has_power = True
@@ -240,7 +237,7 @@ class Member:
             self.network.detach(self.number)
         else:
             self._links.end(self.is_off)
-        self.ledger.engines.pop(self.id, None)
+        self.elections.fell(self.id)
         self.world.note(CRASH, self.number, how)
         for asking in self._asked:
             asking.settle(Unknown("the connection was lost"))
@@ -282,7 +279,7 @@ class Member:
             self.disk.bounds(),
             base=(log.base_index, log.base_term),
             entries=log.entries,
-            ledger=self.ledger,
+            elections=self.elections,
             truth=self.truth,
             chance=partial(self.world.chance, f"engine/{self.number}"),
             lossy=self.options.datagrams,
@@ -499,12 +496,9 @@ class Member:
     def pause(self, *, on: bool) -> None:
         """Stop the process, or continue it."""
         self.holds += 1 if on else -1
-        if self.holds:
-            self.ledger.stopped.add(self.id)
-        else:
-            self.ledger.stopped.discard(self.id)
-            if self.is_up:
-                self._wake(0)
+        self.elections.paused(self.id, on=bool(self.holds))
+        if not self.holds and self.is_up:
+            self._wake(0)
 
     # The network's interface.
 

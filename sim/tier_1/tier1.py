@@ -24,8 +24,7 @@ from net.raft.replicator import Configuration, Entry
 from sim.audit.durability import Platter
 from sim.audit.members import Audit
 from sim.audit.states import require_consistent
-from sim.consensus.engines import kind_of
-from sim.consensus.ledger import Ledger
+from sim.consensus.engines import elections_of, kind_of
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.machines import Machines
 from sim.environment.network import Network
@@ -70,11 +69,12 @@ class Tier1Cluster(Directories1):
         self.network = Network(
             world, count, delay_us=options.link_ms * 1000, datagrams=options.datagrams
         )
-        self.ledger = Ledger(
-            world,
-            tuple(range(1, count + 1)),
-            can_talk=self._can_talk,
-            wake=lambda member: self.members[member - 1].wake(),
+        self.elections = elections_of(
+            options,
+            self.network,
+            leader=self.leader,
+            hand_over=lambda number, member_id: self.members[number].transfer(member_id),
+            wake=lambda number: self.members[number].wake(),
         )
         self.provision = Machines(
             world,
@@ -111,14 +111,15 @@ class Tier1Cluster(Directories1):
         self._current = -1
         self._wants = world.chance("wants-leader")
         faultpoint.install(None)
-        if options.engine == "perfect":
-            self.ledger.begin()
-        elif options.is_raft:
+        self.elections.begin()
+        if options.is_raft:
             for machine in self.members[: options.members]:
                 self.found(machine)
 
     def _machine(self, number: int) -> Member:
-        return Member(number, self.world, self.network, self.ledger, self.truth, self.options, self)
+        return Member(
+            number, self.world, self.network, self.elections, self.truth, self.options, self
+        )
 
     def _known(self) -> Iterator[Configuration]:
         """Yield the newest configuration in the log of each running member."""
@@ -343,19 +344,11 @@ class Tier1Cluster(Directories1):
 
     def depose(self, ms: int) -> None:
         """Make the leader step down. A Raft leader is cut off from the others for `ms`."""
-        leader = self.leader()
-        if self.options.engine == "perfect":
-            self.ledger.depose(ms)
-        elif leader is not None:
-            self.network.cut_off(leader, ms)
+        self.elections.depose(ms)
 
     def transfer(self, member: int) -> None:
         """Transfer leadership to a member."""
-        leader = self.leader()
-        if self.options.engine == "perfect":
-            self.ledger.transfer(member + 1)
-        elif leader is not None:
-            self.members[leader].transfer(member + 1)
+        self.elections.transfer(member + 1)
 
     def snapshot(self, member: int) -> None:
         """Make a member take a snapshot and truncate its log."""
@@ -476,11 +469,6 @@ class Tier1Cluster(Directories1):
     def _holds(self, member_id: int, entry: Entry) -> bool:
         """Whether a member's disk has an entry durably."""
         return self.members[member_id - 1].disk.holds(entry.index, entry.term)
-
-    def _can_talk(self, a: int, b: int) -> bool:
-        if a in self.ledger.stopped or b in self.ledger.stopped:
-            return False
-        return self.network.is_free(a - 1, b - 1)
 
 
 def _take_apart(machine: Member) -> None:

@@ -30,7 +30,7 @@ from server.configuration.config import Config
 from server.process.member import EXIT_OK, run_member
 from server.process.platform import Running
 from server.process.recover import REJOINING, Engine
-from sim.consensus.perfect_messages import kind_of
+from sim.consensus.engines import kind_without_mesh
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.network import Network
 from sim.environment.platter import Survival
@@ -94,7 +94,7 @@ class Machine:
     engine_maker: Engine | None = None
     network: Network | None = None
     founders: Sequence[Member] = ()
-    kind_of: Callable[[bytes], str] = kind_of
+    kind_of: Callable[[bytes], str] = kind_without_mesh
     holders: Mapping[int, int] = field(factory=dict[int, int], kw_only=True)
     """Whose certificate each member has, if it is not its own. Both are ids."""
     wires: Wires | None = field(default=None, kw_only=True)

@@ -1,4 +1,4 @@
-"""What a run can ask of a member's peers, and the links of members on the perfect log.
+"""What a run can ask of a member's peers, and the links of members without a mesh.
 
 Members with a Raft engine have the shipped `net.peers.mesh` in place of `SimLinks`. Members
 identify each other by id; the network uses numbers from 0.
@@ -20,7 +20,7 @@ from net.peers.staging import Stager
 from net.transport.application import Codec
 from net.transport.listen import PeerInfo
 from server.process.recover import Opened, load_received
-from sim.consensus.perfect_messages import kind_of
+from sim.consensus.engines import kind_without_mesh
 from sim.environment.network import Network
 from sim.environment.wires import STREAM
 from sim.environment.world import INSTALL, SNAPSHOT, World
@@ -74,16 +74,16 @@ class Levers:
 
 
 class SimLinks:
-    """The `net.peers.links.Links` of one life on the perfect log: up once the network connects.
+    """The `net.peers.links.Links` of one life without a mesh: up once the network connects.
 
-    That log has no identities, so `greetings` of release 0.1.1 is not used.
+    Its members have no identities, so `greetings` of release 0.1.1 is not used.
     """
 
     def __init__(
         self,
         number: int,
         network: Network,
-        kind: Callable[[bytes], str] = kind_of,
+        kind: Callable[[bytes], str] = kind_without_mesh,
         greetings: object = None,
     ) -> None:
         self._number = number
@@ -148,7 +148,7 @@ class SimLinks:
 
 
 class SimPeers(MemberPeers):
-    """The `net.event_loop.ports.ConnectedPeers` of one life on the perfect log."""
+    """The `net.event_loop.ports.ConnectedPeers` of one life without a mesh."""
 
     def __init__(
         self,
@@ -161,7 +161,7 @@ class SimPeers(MemberPeers):
         disk: Disk,
         directory: str,
         vfs: str | None,
-        kind: Callable[[bytes], str] = kind_of,
+        kind: Callable[[bytes], str] = kind_without_mesh,
         greetings: object = None,
     ) -> None:
         super().__init__(SimLinks(number, network, kind, greetings), opened.driver.metrics, log)

@@ -39,8 +39,7 @@ from server.process import assembly, peering, recover
 from server.process.platform import Running
 from server.process.recover import Directory, Engine, Opened, open_member
 from sim.client_wire.words import numbered
-from sim.consensus.engines import LEARNERS_MAX
-from sim.consensus.perfect_messages import kind_of
+from sim.consensus.engines import LEARNERS_MAX, kind_without_mesh
 from sim.environment.disk import SimDisk
 from sim.environment.network import Network
 from sim.environment.streams import End, StreamSockets
@@ -238,7 +237,7 @@ class SimPlatform:
     network: Network | None = None
     founders: Sequence[Member] = ()
     """The founders in the log of an empty disk, for engines with membership changes."""
-    kind_of: Callable[[bytes], str] = kind_of
+    kind_of: Callable[[bytes], str] = kind_without_mesh
     """Returns the name of an engine's message, for traces."""
     holders: Mapping[int, int] = field(factory=dict[int, int], kw_only=True)
     """Whose certificate each member has, if it is not its own. Both are ids."""

@@ -31,8 +31,7 @@ from server.process.platform import GRACE_MS, Running
 from sim.audit.durability import Platter
 from sim.audit.members import Audit
 from sim.client_wire.connections import Inspect, WatchStream, WireEndpoint
-from sim.consensus.engines import domain_of, engine_of, founders, kind_of
-from sim.consensus.ledger import Ledger
+from sim.consensus.engines import domain_of, elections_of, engine_of, founders, kind_of
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.machines import Machines
@@ -96,11 +95,8 @@ class Tier2Cluster(Disks, Directories2):
             world, count, delay_us=options.link_ms * 1000, datagrams=options.datagrams
         )
         self.network.leaving = self.audit.sent
-        self.ledger = Ledger(
-            world,
-            tuple(range(MEMBER_ID, MEMBER_ID + count)),
-            can_talk=self._can_talk,
-            wake=lambda member: self._nudge(member - MEMBER_ID),
+        self.elections = elections_of(
+            options, self.network, leader=self.leader, hand_over=self._hand_over, wake=self._nudge
         )
         self.another = self._machine
         self.wires = Wires(self.network, kind_of(options), splits=SPLITS)
@@ -210,10 +206,7 @@ class Tier2Cluster(Disks, Directories2):
         """Stop a process, or continue it."""
         machine = self.machines[member]
         machine.pause(on=on)
-        if machine.holds:
-            self.ledger.stopped.add(member + MEMBER_ID)
-        else:
-            self.ledger.stopped.discard(member + MEMBER_ID)
+        self.elections.paused(member + MEMBER_ID, on=bool(machine.holds))
 
     def clock_rate(self, member: int, ppm: int) -> None:
         """Make a member's clocks run fast or slow."""
@@ -242,19 +235,11 @@ class Tier2Cluster(Disks, Directories2):
 
     def depose(self, ms: int) -> None:
         """Make the leader step down. A Raft leader is cut off from the others for `ms`."""
-        leader = self.leader()
-        if self.options.engine == "perfect":
-            self.ledger.depose(ms)
-        elif leader is not None:
-            self.network.cut_off(leader, ms)
+        self.elections.depose(ms)
 
     def transfer(self, member: int) -> None:
         """Transfer leadership to a member."""
-        leader = self.leader()
-        if self.options.engine == "perfect":
-            self.ledger.transfer(member + MEMBER_ID)
-        elif leader is not None and (reached := self._reached(leader)) is not None:
-            reached.transfer(member + MEMBER_ID)
+        self.elections.transfer(member + MEMBER_ID)
 
     def snapshot(self, member: int) -> None:
         """Make a member take a snapshot and truncate its log."""
@@ -361,7 +346,7 @@ class Tier2Cluster(Disks, Directories2):
 
     def fell(self, machine: Machine) -> None:
         """Forget the engine of a member that has ended."""
-        self.ledger.engines.pop(machine.number + MEMBER_ID, None)
+        self.elections.fell(machine.number + MEMBER_ID)
 
     # The end of a run.
 
@@ -423,8 +408,7 @@ class Tier2Cluster(Disks, Directories2):
         """Run a script beside the members. When it returns, all members end."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
-            if self.options.engine == "perfect":
-                self.ledger.begin()
+            self.elections.begin()
             for life in self._unborn:
                 nursery.start_soon(life)
             self._unborn.clear()
@@ -453,10 +437,10 @@ class Tier2Cluster(Disks, Directories2):
     def _is_damaged(self, member: int) -> bool:
         return self.machines[member].partner.is_damaged
 
-    def _can_talk(self, a: int, b: int) -> bool:
-        if a == b or a in self.ledger.stopped or b in self.ledger.stopped:
-            return False
-        return self.network.is_free(a - MEMBER_ID, b - MEMBER_ID)
+    def _hand_over(self, member: int, member_id: int) -> None:
+        reached = self._reached(member)
+        if reached is not None:
+            reached.transfer(member_id)
 
     def _nudge(self, member: int) -> None:
         reached = self._reached(member)
@@ -528,7 +512,7 @@ class Tier2Cluster(Disks, Directories2):
             bounds,
             base=(before, journal.term_at(before)),
             entries=[Entry(*each) for each in journal.read(first, last)],
-            ledger=self.ledger,
+            elections=self.elections,
             truth=self.truth,
             chance=partial(self.world.chance, f"engine/{member_id - MEMBER_ID}"),
         )

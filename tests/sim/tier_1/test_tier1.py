@@ -58,7 +58,7 @@ def test_a_run_is_the_same_in_every_process_and_whether_it_is_traced() -> None:
 def directed(items: Sequence[Item]) -> Plan:
     """Return a plan for three members without faults, with exactly these items."""
     base = make_plan(1, {"duration_ms": 12_000, "operations": 0, "faults": (), "watchers": 0})
-    whole = Options(members=3, duration_ms=12_000, clients=3, watchers=0, workload="register")
+    whole = Options(engine="perfect", duration_ms=12_000, clients=3, watchers=0)
     finals = [item for item in base.items if item.do.startswith("final.")]
     return Plan(5, whole, (*sorted(items, key=lambda item: item.time_ms), *finals))
 
