@@ -14,6 +14,7 @@ from typing import Final
 
 from attrs import evolve
 
+from core import node
 from net.event_loop.driver import Driver
 from net.peers import snapshots
 from sim.check import check
@@ -44,6 +45,7 @@ _DEADLINE_MS: Final = 8_000
 _SETTLE_MS: Final = 30_000
 _REST_MS: Final = 15_000
 _VERIFY_MS: Final = 600
+_MARK_EVERY: Final = 8
 _LASTING: Final = re.compile(r"/member/(LOCK|format|peers|reserve|journal/\d+\.seg)")
 
 
@@ -68,6 +70,8 @@ class MaintenanceFuzzer(Fuzzer):
         members = pick(1, 1, 1, 3)
         self.cleanup.enter_context(swapped(engines, "KEPT_ENTRIES", pick(0, 0, 5)))
         self.cleanup.enter_context(swapped(snapshots, "BACKUP_KEPT_MS", pick(0, 500)))
+        if members > 1:  # They compare their state hashes, and must not find a difference.
+            self.cleanup.enter_context(swapped(node, "MARK_EVERY", _MARK_EVERY))
         self._options = Options(
             members=members,
             engine="raft" if members > 1 else pick("local", "raft"),
