@@ -448,7 +448,9 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "net.backup.saving": {"here": "save_in_process", "beside": "save_in_subprocess"},
     "net.etcd.auth": {"AuthService.begin": "net.retired.services.begin_auth"},
+    "net.etcd.calls": {"Hidden": "InternalCall"},
     "net.etcd.cluster": {"Cluster.begin": "net.retired.services.begin_cluster"},
+    "net.etcd.encode": {"Encoder.listed": "complete_range"},
     "net.etcd.fast_decode": {"usual_put": "decode_put", "usual_txn": "decode_txn"},
     "net.etcd.maintenance": {"Maintenance.is_mute": "is_learner"},
     "net.etcd.member_handle": {
@@ -508,7 +510,12 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
             )
         },
     },
-    "net.event_loop.driver_io": {"ASK": "LEADER_REQUEST", "TELL": "LEADER_ANSWER"},
+    "net.event_loop.driver_io": {
+        "ASK": "LEADER_REQUEST",
+        "TELL": "LEADER_ANSWER",
+        "SnapshotGone(well)": "succeeded",
+        "SnapshotGone.well": "succeeded",
+    },
     "net.event_loop.leader_request_codec": {
         "Remote": "ForwardedBy",
         "encode_question": "encode_request",
@@ -519,17 +526,28 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "Scrubs": "CompactionTimes",
         "MetricUpdates.answered": "net.retired.driver.answered",
     },
-    "net.event_loop.outbox": {"Correspondence": "Outbox"},
+    "net.event_loop.outbox": {
+        "Correspondence": "Outbox",
+        "Outbox.ask": "forward",
+        "Outbox.asked": "unanswered",
+        "Outbox.heard": "decode_forwarded",
+        "Outbox.tell": "route_answers",
+    },
     "net.event_loop.pending_syncs": {
         "Unsynced": "PendingSyncs",
+        "PendingSyncs.ask": "request_sync",
         "PendingSyncs.needs_thread": "net.retired.driver.needs_thread",
     },
-    "net.event_loop.proposals": {"Packs": "Proposals"},
+    "net.event_loop.proposals": {
+        "Packs": "Proposals",
+        "Proposals.late": "drop_overdue",
+        "Proposals.outdated": "drop_changes",
+    },
     "net.event_loop.staged_snapshots": {
         "Received": "StagedSnapshots",
         "StagedSnapshots.judged": "discard_unrequested",
     },
-    "net.event_loop.timers": {"Deadlines": "Timers"},
+    "net.event_loop.timers": {"Deadlines": "Timers", "Timers.heed": "set_engine_deadlines"},
     "net.peers.dial": {"ThreadDialler": "net.retired.dial.ThreadDialler"},
     "net.peers.stream": {"Offer": "SnapshotOffer", "Taken": "SnapshotWritten"},
     "net.raft.decisions": {

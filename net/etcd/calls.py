@@ -125,7 +125,7 @@ class Call:
         self.metrics = metrics
         self.began_ms = began_ms
         self._request: bytes | Put | Txn = request
-        """The native module gives the command of a usual write, which spares a copy."""
+        """The message; or, from the native module, its decoded command, which avoids a copy."""
         self.over = False
 
     @property
@@ -161,7 +161,7 @@ class Call:
                 self.connection.respond(self.stream, b"".join(parts))
             return
         if type(answer) is RangeParts:
-            size = encoder.listed(answer)
+            size = encoder.complete_range(answer)
             self.connection.respond_parts(self.stream, answer.parts, size)
             return
         self.connection.respond(self.stream, encoder.answer(answer))
@@ -187,7 +187,7 @@ class Call:
     def abort(self) -> None:
         """End the request with an internal error, at whichever step its handling has failed."""
         if self.over:
-            # It is counted, but its answer may be missing. An ended stream ignores this.
+            # The metrics count it, but its answer may be unsent. An ended stream ignores this.
             self.connection.fail(self.stream, *INTERNAL_ERROR)
         else:
             self.fail(INTERNAL_ERROR)
@@ -223,7 +223,7 @@ class Onward(Call):
 
     @property
     def entrance(self) -> Entrance:
-        """That of the client's request."""
+        """Where the client's request came in."""
         return self._call.entrance
 
     def abort(self) -> None:
@@ -232,7 +232,7 @@ class Onward(Call):
         self._call.abort()
 
 
-class Hidden(Call):
+class InternalCall(Call):
     """A request by the member itself: it has no stream, and `then` gets the result."""
 
     __slots__ = ("_then",)
@@ -254,7 +254,7 @@ class Hidden(Call):
 
 
 _UNLISTED: "dict[StreamCall, None]" = {}
-"""The open calls of callers that keep no list of their own."""
+"""The default for `among`. `Services` passes its own collection."""
 
 
 class StreamCall(Call):

@@ -53,7 +53,8 @@ INPUTS_PER_TURN = 256
 Many clients that reconnect at once send more; the remaining connections are read in the next turn.
 """
 PARSED_BYTES_MAX = 64 << 10
-"""The same for bytes of unusual transactions: 10,000 operations at most, and one more request."""
+"""A turn also stops reading after this many bytes of transactions that protobuf had to parse:
+10,000 operations at most, and one more request."""
 
 ClientConnection = Connection[Method]
 

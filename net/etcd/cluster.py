@@ -153,7 +153,7 @@ def _peer_urls(urls: Sequence[str]) -> tuple[str, ...] | None:
         return None
     stripped = [url.strip() for url in urls]
     for url in stripped:
-        # Go refuses these characters; `urlsplit` passes over them.
+        # Go refuses these characters; `urlsplit` ignores them.
         if len(url) > URL_CHARS_MAX or not url.isprintable() or " " in url:
             return None
         try:

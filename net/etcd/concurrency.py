@@ -1,7 +1,7 @@
-"""Takes the steps of Lock and Election calls: each request enters the services as a client's does.
+"""Runs Lock and Election calls. Each is a series of KV requests and watches, made for its client.
 
-The watches are the member's own, so a waiting call costs nothing until the key before its own is
-deleted. When the client goes away, its call still takes the steps that clean up.
+A waiting call costs nothing until the key of the previous waiter is deleted. If the client
+disconnects, its call still runs the steps that clean up.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class ClientRequests(Protocol):
         ...
 
     def close_watch(self, call: WatchCall) -> None:
-        """Close it."""
+        """Close a watch of `open_watch`."""
         ...
 
 
@@ -59,13 +59,13 @@ class Series:
         self._services = services
         self._call = call
         self._steps = steps
-        self._watch: _Waiting | None = None
+        self._watch: _InnerWatch | None = None
         self._messages: deque[pb.WatchResponse] = deque()
         self._is_waiting = False
         """Whether it waits for the next message of its watch."""
         self._is_gone = False
-        self._asked: _Asked | None = None
-        self._among = among
+        self._inner_call: _InnerCall | None = None
+        self._open_series = among
 
     def start(self) -> None:
         """Run the call until it first has to wait."""
@@ -82,7 +82,7 @@ class Series:
         """End the call with an internal error, and clean up as far as its steps still can."""
         self._call.abort()
         self._is_gone, self._is_waiting = True, False
-        if self._asked is None or self._asked.over:
+        if self._inner_call is None or self._inner_call.over:
             self._run_steps(self._throw_gone)
 
     def answered(self, answer: Message | Failure) -> None:
@@ -122,12 +122,12 @@ class Series:
     def _take_step(self, step: Step) -> Callable[[], Step] | None:
         """Take one step; return how to resume, or None if its result comes later."""
         if isinstance(step, Ask):
-            token = self._asked = _Asked(self, self._call, step)
+            token = self._inner_call = _InnerCall(self, self._call, step)
             self._services.ask(step.path, token, step.request.SerializeToString())
             return None
         if isinstance(step, Watch):
             self._close_watch()
-            self._watch = _Waiting(self, self._call)
+            self._watch = _InnerWatch(self, self._call)
             self._services.open_watch(self._watch, _create(step).SerializeToString())
         elif self._is_gone:
             return self._throw_gone
@@ -157,9 +157,9 @@ class Series:
 
     def _end(self, failure: Failure | None) -> None:
         self._close_watch()
-        self._asked = None  # It refers back to this.
+        self._inner_call = None  # It refers back to this.
         call = self._call
-        self._among.pop(call, None)
+        self._open_series.pop(call, None)
         if call.over:
             return
         if failure is not None:
@@ -169,7 +169,7 @@ class Series:
             call.finish()
 
 
-class _Asked(Call):
+class _InnerCall(Call):
     """The token of a request within a call: its answer goes to the series, not to the client."""
 
     __slots__ = ("_response", "_series")
@@ -198,7 +198,7 @@ class _Asked(Call):
         self._series.abort()
 
 
-class _Waiting(WatchCall):
+class _InnerWatch(WatchCall):
     """The watch within a call."""
 
     __slots__ = ("_series",)
@@ -254,7 +254,7 @@ METHODS: Mapping[str, tuple[type[Message], Callable[[Any], Steps[None]]]] = {
 
 STREAMS: Final = frozenset((_ELECTION + "Observe",))
 PATIENT: Final = frozenset((_LOCK + "Lock", _ELECTION + "Campaign"))
-"""Methods with one answer, which may come after any time."""
+"""Unary methods that may wait without a time limit."""
 
 
 def begin(

@@ -1,6 +1,6 @@
 """Who a client is: the user of its token, or the common name of its certificate.
 
-Asked only while auth is enabled. What the user may do is decided by the core.
+It is used only while auth is enabled. The core decides what the user may do.
 """
 
 from collections.abc import Mapping
@@ -42,7 +42,7 @@ class Unapplied(NamedTuple):
 
 
 class SignedTokens(Protocol):
-    """Tokens that prove themselves (JWT)."""
+    """Tokens with a signature (JWT), which a member verifies without the log."""
 
     def identity(self, text: str) -> Identity | None:
         """Return the user that a token names; None for one that is forged or too old."""
@@ -68,7 +68,7 @@ class Credentials:
         *,
         has_certificates: bool = False,
     ) -> None:
-        """Without `signed`, tokens are simple ones, which the log tells to all members."""
+        """Without `signed`, the member uses simple tokens, which are replicated through the log."""
         self.signed = signed
         self.has_certificates = has_certificates
         """Whether the common name of a client certificate is its user."""

@@ -120,7 +120,7 @@ class Encoder:
             case RangeAnswer():
                 return b"".join(self.range_parts(answer))
             case RangeParts():
-                self.listed(answer)
+                self.complete_range(answer)
                 return b"".join(answer.parts)
             case DeleteAnswer():
                 return self.header(answer.revision) + _delete_body(answer)
@@ -181,8 +181,8 @@ class Encoder:
             parts.append(_range_tail(answer.more, answer.total))
         return parts
 
-    def listed(self, answer: RangeParts) -> int:
-        """Turn the parts of a long range into a RangeResponse; return its size in bytes."""
+    def complete_range(self, answer: RangeParts) -> int:
+        """Add header and tail to the parts of a long range, in place; return the size in bytes."""
         head = self.header(answer.revision)
         tail = _range_tail(answer.more, answer.total)
         answer.parts.appendleft(head)

@@ -1,4 +1,4 @@
-"""etcd's API as the clients of a member loop: what its services need done in each turn.
+"""Connects etcd's API to the member loop: runs the services' work before and after each turn.
 
 Requests reach the loop through its inbox, without this module. Answers go to the client port.
 """

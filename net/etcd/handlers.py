@@ -270,7 +270,7 @@ def watch_input(call: WatchCall, message: bytes, who: Identity | Failure) -> Wat
     if kind == "create_request":
         create = request.create_request
         filters = create.filters
-        want = WatchCreate(
+        wanted = WatchCreate(
             create.key,
             create.range_end,
             create.start_revision,
@@ -281,7 +281,7 @@ def watch_input(call: WatchCall, message: bytes, who: Identity | Failure) -> Wat
             create.watch_id,
             create.fragment,
         )
-        return WatchCreateReceived(stream, want, who)
+        return WatchCreateReceived(stream, wanted, who)
     if kind == "cancel_request":
         return WatchCanceled(stream, request.cancel_request.watch_id)
     if kind == "progress_request":

@@ -8,7 +8,7 @@ _Health = health_pb2.HealthCheckResponse
 
 
 class HealthService:
-    """Answers Check, List and Watch. Owned by the client port, through `Maintenance`."""
+    """Answers Check, List and Watch. Owned by `Maintenance`."""
 
     def __init__(self) -> None:
         self._status = _Health.SERVING

@@ -1,4 +1,4 @@
-"""The settings of JWTs, apart from their libraries, which most members never load."""
+"""The settings of JWTs. They have their own module, so that most members never load PyJWT."""
 
 from attrs import frozen
 

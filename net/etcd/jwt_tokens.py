@@ -1,7 +1,7 @@
 """JSON Web Tokens, with etcd's claims: `username`, `revision` (of auth) and `exp`.
 
-Any member with the public key accepts them, and so after a restart too. A change of users makes
-them old, so clients log in again. With a public key alone tokens are accepted, but not issued.
+Any member with the public key accepts them, also after a restart. A change of users outdates them,
+so clients log in again. A member that has only the public key accepts tokens, but issues none.
 
 Trine adds the claim `stamp`, which changes with the user's password. It tells nothing about the
 password: it is a digest of the salted hash.

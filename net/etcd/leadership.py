@@ -10,7 +10,7 @@ from attrs import frozen
 
 from core.events.inputs import ChangeReceived
 from core.model.errors import BAD_TRANSFEREE, NOT_LEADER, TIMED_OUT_TRANSFER
-from net.etcd.calls import Call, Hidden
+from net.etcd.calls import Call, InternalCall
 from net.event_loop.driver import Driver
 from net.event_loop.driver_io import Io, LeadershipTo
 from net.event_loop.inbox import Inbox
@@ -113,7 +113,7 @@ class Leadership:
             then()
         else:
             token = self._begin(lambda _succeeded: then())
-            done = Hidden(lambda succeeded: self._ended(token, succeeded=succeeded))
+            done = InternalCall(lambda succeeded: self._ended(token, succeeded=succeeded))
             self.inputs.append(ChangeReceived(done, role))
 
 

@@ -64,7 +64,7 @@ class Logins:
         self._bits = bits
 
     def begin(self, call: Call, name: str, password: str) -> None:
-        """Start a login. It keeps a bounded part of the request: its client has no user yet."""
+        """Start a login. Its client is not authenticated, so it may hold only little memory."""
         call.request = b""
         _Login(self, call, name, password[:BYTES_MAX]).begin()
 
@@ -74,9 +74,9 @@ class Logins:
 
 
 class _Login(Call):
-    """The token of a login's requests to the core."""
+    """One login. It is also the `Call` of its requests to the core."""
 
-    __slots__ = ("_call", "_has_turn", "_logins", "_name", "_password", "_revision", "_source")
+    __slots__ = ("_call", "_is_checking", "_logins", "_name", "_password", "_revision", "_source")
 
     def __init__(self, logins: Logins, call: Call, name: str, password: str) -> None:
         super().__init__(call.connection, call.stream, call.metrics, call.began_ms)
@@ -85,8 +85,8 @@ class _Login(Call):
         known = logins.node.state.auth.users.get(name)
         self._name = known.name if known else name if len(name) <= NAME_BYTES_MAX else ""
         self._password = password
-        self._has_turn = False
-        """Whether the queue counts it as under way."""
+        self._is_checking = False
+        """Whether the queue has let this login start its password check."""
         self._revision = 0
         """The auth revision at which the password was checked."""
         host = str(call.connection.owner).rpartition(":")[0]
@@ -108,28 +108,28 @@ class _Login(Call):
             self._call.fail(answer)
         elif not self._logins.node.state.auth.enabled:
             self._call.fail(AUTH_NOT_ENABLED)
-        elif not self._logins.queue.enter(self._source, self._take_turn, self._now_ms):
+        elif not self._logins.queue.enter(self._source, self._begin_check, self._now_ms):
             self._call.fail(TOO_MANY_REQUESTS)
 
     def abort(self) -> None:
         """End the login with an internal error, and let the next attempt of its series begin."""
-        self._end_turn(is_right=None)
+        self._end_check(is_right=None)
         self._call.abort()
 
     @property
     def _now_ms(self) -> int:
         return self._logins.node.now_ms
 
-    def _take_turn(self) -> None:
-        self._has_turn = True
+    def _begin_check(self) -> None:
+        self._is_checking = True
         if self._logins.passwords.boundary.run(self, self._check) is FAILED:
             self.abort()
 
-    def _end_turn(self, *, is_right: bool | None) -> int:
+    def _end_check(self, *, is_right: bool | None) -> int:
         """Tell the queue the result; return how many attempts of the series failed in a row."""
-        if not self._has_turn:
+        if not self._is_checking:
             return 0
-        self._has_turn = False
+        self._is_checking = False
         return self._logins.queue.checked(self._source, is_right=is_right, now_ms=self._now_ms)
 
     def _check(self) -> None:
@@ -153,13 +153,13 @@ class _Login(Call):
 
     def _give_up(self, failure: Failure) -> None:
         """End this login without a check."""
-        self._end_turn(is_right=None)
+        self._end_check(is_right=None)
         if not self._call.over:
             self._call.fail(failure)
 
     def _checked(self, result: object) -> None:
         logins, call = self._logins, self._call
-        if self._end_turn(is_right=result != AUTH_FAILED) == FREE_FAILURES:
+        if self._end_check(is_right=result != AUTH_FAILED) == FREE_FAILURES:
             logins.log.warn(
                 "wrong passwords: further attempts with this user name from this address are "
                 "slowed down, and not logged",

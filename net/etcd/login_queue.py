@@ -22,7 +22,7 @@ SERIES_MAX = 10_000
 FREE_FAILURES = 3
 DELAY_MS_MIN = 250
 DELAY_MS_MAX = 1_000
-"""Less than the 2 s that etcdctl waits for a connection, which include the login."""
+"""Less than etcdctl's dial timeout of 2 s, which includes the login."""
 
 
 class Source(NamedTuple):
@@ -53,7 +53,7 @@ class LoginQueue:
         self._waiting = 0
 
     def enter(self, source: Source, check: Callable[[], None], now_ms: int) -> bool:
-        """Call `check` when its turn has come, perhaps at once; False: too many wait already."""
+        """Queue an attempt; `check` runs when it may start. False if the queue is full."""
         series = self._series.setdefault(source, _Series())
         self._series.move_to_end(source)
         is_full = self._waiting >= ALL_WAITING_MAX and not _may_start(series, now_ms)
@@ -62,7 +62,7 @@ class LoginQueue:
         series.waiting.append(check)
         self._waiting += 1
         self.delayed[source] = series
-        self._go_on(source, series, now_ms)
+        self._start_waiting(source, series, now_ms)
         self._forget_oldest()
         return True
 
@@ -80,7 +80,7 @@ class LoginQueue:
             if series.failures >= FREE_FAILURES:
                 doublings = min(series.failures - FREE_FAILURES, 8)
                 series.not_before_ms = now_ms + min(DELAY_MS_MIN << doublings, DELAY_MS_MAX)
-        self._go_on(source, series, now_ms)
+        self._start_waiting(source, series, now_ms)
         if not (series.failures or series.under_way or series.waiting):
             self._series.pop(source, None)  # An attempt that ended at once may have done so.
         return series.failures
@@ -88,14 +88,14 @@ class LoginQueue:
     def tick(self, now_ms: int) -> None:
         """Check the attempts whose delay is over."""
         for source, series in list(self.delayed.items()):
-            self._go_on(source, series, now_ms)
+            self._start_waiting(source, series, now_ms)
 
     def next_due_ms(self) -> int | None:
         """Return when `tick` has something to do; None: not before a check has ended."""
         due = [each.not_before_ms for each in self.delayed.values() if not each.under_way]
         return min(due, default=None)
 
-    def _go_on(self, source: Source, series: _Series, now_ms: int) -> None:
+    def _start_waiting(self, source: Source, series: _Series, now_ms: int) -> None:
         if series.is_starting:
             return
         series.is_starting = True

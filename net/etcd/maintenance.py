@@ -163,7 +163,7 @@ class Maintenance:
         self._is_removed = False
         self.health = HealthService()
         self.on_directory_change = on_directory_change
-        """For the peers: called when greetings change what this member may do with its data."""
+        """The mesh calls it when other members accept or refuse this data directory."""
         self.auth = auth or AuthService(
             driver.node, Credentials(driver.node, log), encoder.answer, log,
             bits=randbits, inbox=inbox,
@@ -445,7 +445,7 @@ class Maintenance:
     # The repair of a damaged store: `net.integrity.repair.Site`.
 
     def reserve_store(self) -> bool:
-        """Keep other copies away and hold writes to the store; False if one is under way."""
+        """Pause store writes, and block other copies of the store; False if one is under way."""
         if self.is_defragmenting or self.is_receiving:
             return False
         self.is_defragmenting = True
@@ -453,7 +453,7 @@ class Maintenance:
         return True
 
     def switch_store(self, copy: Copy | None) -> None:
-        """Make a copy the store, and end the reservation; only end it for None."""
+        """Switch to a repaired copy, unless it is None; then end `reserve_store`."""
         if copy is None:
             self._finish_defragment(_DAMAGED)
         else:
@@ -468,7 +468,7 @@ class Maintenance:
         self.leadership.let_another_lead(lambda _succeeded: None)
 
     def repair_store(self) -> None:
-        """Replace a damaged store before the member stops, unless a snapshot is about to."""
+        """Replace a damaged store before the member stops, unless a snapshot will replace it."""
         if not self.is_receiving:
             self.repair.finish_now()
 
@@ -511,7 +511,7 @@ class Maintenance:
     def _save(
         self, call: StreamCall, path: str, work: IncrementalJob[Backup | SavingFailed]
     ) -> None:
-        """Write a snapshot file, one step a job: others run in between."""
+        """Write a snapshot file in steps. Each is a job, so that other jobs run in between."""
 
         def stepped(result: object) -> None:
             if result is False and not call.over:

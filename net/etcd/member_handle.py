@@ -1,4 +1,4 @@
-"""What the tasks of a member's process can ask of it, without a connection.
+"""Lets the tasks of a member's process make requests to that member, without a connection.
 
 Every request takes effect in the member's next turn, and every callback runs in a turn.
 """
@@ -8,7 +8,7 @@ from collections.abc import Callable
 from core.events.inputs import CommandReceived, Input, QueryReceived
 from core.model.errors import Failure
 from core.model.operations import Barrier, Command
-from net.etcd.calls import Call, Hidden
+from net.etcd.calls import Call, InternalCall
 from net.etcd.maintenance import Maintenance
 from net.etcd.services import Services
 from net.event_loop.driver_io import Job
@@ -27,7 +27,7 @@ class MemberHandle:
     ) -> None:
         """`wake` makes the reactor run a turn."""
         self.boundary = services.boundary
-        self.barriers: list[tuple[Hidden, int]] = []
+        self.barriers: list[tuple[InternalCall, int]] = []
         """The reads of `ask_barrier` that may still be open, each with its deadline."""
         self._services = services
         self._maintenance = maintenance
@@ -40,7 +40,7 @@ class MemberHandle:
 
     def offer(self, command: Command, then: Callable[[bool], None]) -> None:
         """Propose a command of the member itself; `then` gets whether it was applied."""
-        self.give(CommandReceived(Hidden(then), command, 0))
+        self.give(CommandReceived(InternalCall(then), command, 0))
 
     def give(self, given: Input) -> None:
         """Pass a request of the member itself to the next turn; its token is a `Call`."""
@@ -51,7 +51,7 @@ class MemberHandle:
         if self._services.gate.refusal is not None:
             then(False)
             return
-        barrier = Hidden(then)
+        barrier = InternalCall(then)
         self.barriers.append((barrier, deadline_ms))
         self.give(QueryReceived(barrier, Barrier()))
 

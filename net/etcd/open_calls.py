@@ -20,7 +20,7 @@ class Intake(Protocol):
 
 
 class OpenCalls:
-    """Each call stands in its collection from its start to its end."""
+    """The open calls by kind. Each is listed from its start to its end."""
 
     def __init__(self, intake: Intake, stream_ended: Callable[[Call], None]) -> None:
         """`stream_ended` frees what the member keeps for a server stream outside the core."""

@@ -19,7 +19,7 @@ class PasswordJobs:
         self.cost = cost
         """The bcrypt cost of new passwords."""
         self.jobs: list[tuple[Job, Callable[[object], None]]] = []
-        """Not submitted yet."""
+        """Jobs that `take` has not returned yet."""
         self._waiting = 0
 
     def run(self, job: Callable[[], object], then: Callable[[object], None]) -> bool:
@@ -38,7 +38,7 @@ class PasswordJobs:
     def run_for(
         self, call: Call, job: Callable[[], object], then: Callable[[object], None]
     ) -> bool:
-        """Do as `run`, for a request: a fault in `job` or `then` aborts it."""
+        """Like `run`, but an exception in `job` or `then` aborts only `call`."""
 
         def done(result: object) -> None:
             if result is FAILED or self.boundary.run(call, then, result) is FAILED:

@@ -79,7 +79,7 @@ class Services:
         self.boundary = boundary
         self.inputs = (inbox or Inbox()).inputs
         self.parsed_bytes = 0
-        """The size of the unusual transactions among `inputs`, which are slow to parse."""
+        """Bytes of the transactions that protobuf had to parse in this turn, which is slow."""
         self.now_ms = 0
         self.metrics = metrics
         self.administration = administration
@@ -100,7 +100,7 @@ class Services:
         return not (self.users.credentials or gate.is_learner or gate.misses_leader or gate.refusal)
 
     def count_taken(self, head: Head[Method], count: int) -> None:
-        """Count requests with equal headers as `request` would have."""
+        """Update the metrics for `count` requests with the same headers, as `request` does."""
         method, metrics = head.method, self.metrics
         method.metrics.started += count
         method.metrics.received += count

@@ -1,7 +1,7 @@
 """Where the native module may handle the usual requests, answers and events of the client port.
 
-Each function stops in front of the first thing that it does not handle, and its caller goes on
-from there. These Python forms handle nothing: the caller's own code is the twin of `net.native`.
+`net.native` replaces these functions. Each stops at the first item that it cannot handle, and its
+caller continues there. The Python versions handle no item, so the caller's own code handles all.
 """
 
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ def take_requests(
 def send_answers(replies: Iterator[Reply], encoder: Encoder, slow_ms: int, /) -> Reply | None:
     """Send the usual answers; return the first other one, or None at the end.
 
-    An answer to a request from before `slow_ms` is not usual.
+    It also stops at the answer to a request that began before `slow_ms`, which is logged as slow.
     """
     return next(replies, None)
 
@@ -30,6 +30,6 @@ def send_events(
 ) -> Notify | None:
     """Send the usual watch events; return the first other message, or None at the end.
 
-    A message that takes the output of its connection beyond `pending_bytes_max` is not usual.
+    It also stops at a message that would raise its connection's output above `pending_bytes_max`.
     """
     return next(notices, None)

@@ -1,10 +1,10 @@
 """Ends answers that their clients do not read, because they hold memory outside the quota.
 
 A long answer refers to stored versions until it is sent. Once a compaction has freed those, the
-account no longer counts them; it never counts copies, as in a keys-only list. Overdue answers may
+quota no longer counts them; it never counts copies, as in a keys-only list. Overdue answers may
 hold a tenth of the quota together. Beyond that the largest are ended.
 
-Time is counted in looks, one a second, so that a pause of the member costs no client its answer.
+Time is counted in calls of `look`, one a second, so that a paused member ends no answer early.
 """
 
 from collections.abc import Iterable
@@ -34,7 +34,7 @@ class Holder(Protocol):
     owner: object
 
     def unread(self) -> Iterable[tuple[int, int, int]]:
-        """Return (id, bytes held, a number that reading changes) of complete, unsent answers."""
+        """Return (id, bytes held, position) of complete, unsent answers. Reads move `position`."""
         ...
 
     def drop_unread(self, answer_id: int, /) -> None:
@@ -58,8 +58,8 @@ class _Answer:
 
     @property
     def is_overdue(self) -> bool:
-        patience = STALLED_LOOKS_COMPACTED if self.compacted_looks else STALLED_LOOKS
-        return self.stalled_looks >= patience or self.compacted_looks >= COMPACTED_LOOKS
+        looks_max = STALLED_LOOKS_COMPACTED if self.compacted_looks else STALLED_LOOKS
+        return self.stalled_looks >= looks_max or self.compacted_looks >= COMPACTED_LOOKS
 
 
 class UnreadAnswers:

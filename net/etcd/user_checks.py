@@ -117,7 +117,7 @@ class UserChecks:
         call: Call,
         _: Answer,
     ) -> None:
-        """Refuse a transaction unparsed if its user still may use no key; else start it anew."""
+        """Refuse a transaction unparsed if its user still has no permission; else restart it."""
         if failure := credentials.keyless_refusal(who):
             call.fail(failure)
         else:

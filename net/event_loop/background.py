@@ -32,7 +32,8 @@ class BackgroundWork:
     ) -> tuple[Sequence[Effect] | None, int]:
         """Return the effects of one slice, or None if none is due, and when the next one is.
 
-        `put_bytes` is the size of all puts so far. On a full disk the scrub does not wait.
+        `put_bytes` is the size of all puts so far. On a full disk the scrub does not yield to
+        requests.
         """
         node, state = self._node, self._node.state
         if is_scrubbed(state):

@@ -1,8 +1,8 @@
 """Decides when the store's WAL is checkpointed into its database file.
 
-At most one checkpoint runs at a time, in the helper thread. While a checkpoint is to empty the
-WAL, nothing is written to the store. The log is cut after a checkpoint, so one is also due when the
-log has grown by entries that change nothing, such as failed compares and refused puts.
+At most one checkpoint runs at a time, in the helper thread. If the WAL is long, store writes wait
+for the checkpoint, so that the WAL restarts. A checkpoint also lets the journal drop old entries,
+so one is due when the journal has grown by entries that change nothing, such as failed compares.
 """
 
 from net.event_loop.driver_io import Job
@@ -23,8 +23,8 @@ class Checkpoints:
         self.is_emptying = False
         """Whether store writes must wait until the checkpoint has ended."""
 
-    def is_owed(self, logged_bytes: int) -> bool:
-        """Whether the journal, with `logged_bytes` written in all, has grown enough for one."""
+    def is_due_for_log(self, logged_bytes: int) -> bool:
+        """Record the bytes written to the journal so far; return whether a checkpoint is due."""
         self._logged_bytes = logged_bytes
         return not self._is_under_way and self._is_log_long()
 

@@ -1,7 +1,7 @@
 """The numbers of the rows that one compaction made invisible: gathered, then taken in order.
 
-Sorting half a million at once would block a turn for 0.1 s, so they lie in groups by their high
-bits, and a group is sorted when its turn comes.
+Sorting half a million at once would block a turn for 0.1 s, so they are grouped by their high
+bits, and `take` sorts one group at a time.
 """
 
 from collections import defaultdict

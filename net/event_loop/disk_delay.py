@@ -1,7 +1,7 @@
 """Decides whether this member's disk keeps up, from the age of the writes that are not durable yet.
 
-A late write alone does not make a member stand aside: if it is alone, or all disks are slow, no
-other member does better. It stands aside if a majority without it finished that write long before.
+A member *stands aside* (does not lead, and fails requests) only if a majority without it finished a
+late write long before. If it is alone, or all disks are slow, no other member would do better.
 
     from                     to           when
     any                      LEFT_BEHIND  a write is late, and the others were much quicker with it
@@ -10,7 +10,7 @@ other member does better. It stands aside if a majority without it finished that
       election timeout,      HUNG         a write is older than a request may become
       or any other           KEEPS_UP     no write was late for as long as the last one took
 
-The driver looks at each tick, so a write costs nothing here.
+The driver calls `look` at each tick, so this adds no cost to a write.
 """
 
 from collections import deque
@@ -27,7 +27,7 @@ ALONE_REQUEST_MS = 7_000
 SLOWER_TIMES = 3
 """How many times longer than the others this member must take. On equal disks a write takes one to
 two syncs, as it may have to wait for the one under way."""
-LOOKS_MIN = 4
+TICKS_MIN = 4
 """A write is late only after so many ticks: a paused process must not look like a slow disk."""
 WRITES_MAX = 256
 """Limit of the open writes whose age is tracked."""
@@ -49,7 +49,7 @@ class DiskDelay:
     """The state of the journal's disk. Owned by the driver."""
 
     __slots__ = (
-        "_behind_ms", "_clock_ms", "_election_ms", "_looked_ms", "_request_ms", "_slow_until_ms",
+        "_behind_ms", "_clock_ms", "_election_ms", "_last_tick_ms", "_request_ms", "_slow_until_ms",
         "_syncs", "_writes", "state",
     )  # fmt: skip
 
@@ -59,11 +59,11 @@ class DiskDelay:
         self._election_ms = config.election_timeout_ms or ALONE_ELECTION_MS
         self._request_ms = config.request_timeout_ms or ALONE_REQUEST_MS
         self._writes: deque[_Write] = deque()
-        self._looked_ms = 0
+        self._last_tick_ms = 0
         self._clock_ms = 0
         """A clock that stops while the process is paused. All other times here are on it."""
         self._behind_ms = -self._election_ms
-        """When a write was last left behind."""
+        """When the state was last `LEFT_BEHIND`."""
         self._slow_until_ms = 0
 
     @property
@@ -77,9 +77,9 @@ class DiskDelay:
         return not self._syncs.waiting and self.state is DiskState.KEEPS_UP
 
     def look(self, now_ms: int, engine: Replicator, last_index: int) -> DiskState:
-        """Return the state as of now; `last_index` is the journal's."""
-        self._clock_ms += min(now_ms - self._looked_ms, self._election_ms // LOOKS_MIN)
-        self._looked_ms = now_ms
+        """Update the state, and return it. `last_index` is the journal's last index."""
+        self._clock_ms += min(now_ms - self._last_tick_ms, self._election_ms // TICKS_MIN)
+        self._last_tick_ms = now_ms
         self._follow_writes(engine, last_index)
         self.state = self._next_state()
         return self.state
@@ -112,7 +112,7 @@ class DiskDelay:
         return DiskState.SLOW if clock_ms < self._slow_until_ms else DiskState.KEEPS_UP
 
     def _is_left_behind(self) -> bool:
-        """Whether the others were much quicker with the oldest write, or a whole request ahead."""
+        """Whether the others were done `SLOWER_TIMES` as fast, or one request timeout earlier."""
         others_ms = self._writes[0].others_ms
         if others_ms is None:
             return False

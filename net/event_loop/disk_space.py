@@ -86,7 +86,7 @@ _RAISE_ALARM: Final = core_inputs.Refused((), disk_full=True)
 
 @frozen
 class DiskHooks:
-    """What the process does about its disk. By default nothing: there is no reserve and no log."""
+    """The callbacks for a full or slow disk. The defaults do nothing."""
 
     release_reserve: Callable[[], None] = lambda: None
     """Deletes the reserve, so that the alarm and deletes have room."""
@@ -176,7 +176,7 @@ class DiskSpace:
         self._take(Event.SPACE_FREED)
 
     def _take(self, event: Event) -> None:
-        """Make the event's transition, if there is one, and carry out what it means."""
+        """Make the event's transition, if there is one, and tell journal, core or engine."""
         before = self.state
         if (state := TRANSITIONS[before].get(event)) is None:
             return

@@ -97,7 +97,7 @@ class Driver:
         clock_us: Callable[[], int] = int,
         hooks: DiskHooks = NO_HOOKS,
     ) -> None:
-        """`clock_us` serves histograms alone, and decides nothing."""
+        """`clock_us` is read only for histograms."""
         self.node = node
         self.engine = engine
         self.journal = journal
@@ -163,7 +163,7 @@ class Driver:
         self._pass_requests(now_ms)
         if self._raft_inputs:
             self._step_engine(now_ms)
-        if self._outbox.asked or self.node.failed:
+        if self._outbox.unanswered or self.node.failed:
             self._review_replies()
         syncs = self.writer.syncs
         # Never twice in a row, and not after a full slice: the store would fall behind.
@@ -174,7 +174,7 @@ class Driver:
         )
         if syncs.waiting and not syncs.is_syncing:
             is_awaited = self._outbox.is_holding or sum(self.engine.members.values()) <= 1
-            syncs.ask(io, is_awaited=is_awaited)
+            syncs.request_sync(io, is_awaited=is_awaited)
         return io
 
     def release(self, batch: int) -> list[PeerMessage]:
@@ -197,10 +197,10 @@ class Driver:
         self._step_engine(now_ms)
         # No further turn follows this sync, so submit waiting requests now.
         self._pass_requests(now_ms)
-        if self._outbox.asked or self.node.failed:
+        if self._outbox.unanswered or self.node.failed:
             self._review_replies()
         if syncs.waiting:
-            syncs.ask(io, is_awaited=False)
+            syncs.request_sync(io, is_awaited=False)
 
     def end_turn(self, now_ms: int) -> None:
         """Do a slice of long work, write to the store, and say when the next turn is due."""
@@ -254,8 +254,8 @@ class Driver:
     def _receive(self, given: PeerMessage) -> None:
         peer, channel, data = given
         if channel != RAFT:
-            if (heard := self._outbox.heard(given)) is not None:
-                self._perform(self.node.step(heard), self.node.now_ms)
+            if (decoded := self._outbox.decode_forwarded(given)) is not None:
+                self._perform(self.node.step(decoded), self.node.now_ms)
         elif len(data) <= SHORT_ENTRY_BYTES_MAX or _may_send_long(self.node, peer, data):
             self._raft_inputs.append(new(raft.Receive, (peer, data)))
 
@@ -339,7 +339,7 @@ class Driver:
             elif isinstance(effect, ReadIndex):
                 self._raft_inputs.append(new(raft.ReadIndex, effect))
             elif isinstance(effect, ForwardToLeader):
-                self._outbox.ask(io, effect)
+                self._outbox.forward(io, effect)
             elif isinstance(effect, TransferLeadership):
                 self._raft_inputs.append(raft.Transfer(0, effect.target))
             elif isinstance(effect, EndStream):
@@ -360,8 +360,8 @@ class Driver:
     def _review_replies(self) -> None:
         """Before answers leave: count failed proposals, and route answers to other members."""
         count_failed(self.metrics, self.node.failed)
-        if self._outbox.asked:
-            self._outbox.tell(self._io)
+        if self._outbox.unanswered:
+            self._outbox.route_answers(self._io)
 
     def _work(self, now_ms: int) -> int:
         """Do a slice of the core's long work, if one is due; return when the next one is."""
@@ -388,7 +388,7 @@ class Driver:
             self._refuse(self.proposals.drop_to(self.node.timed_out_sequence), now_ms)
         if not self.disk_delay.is_quiet:
             self._judge_disk_delay(now_ms)
-        if self._flushes.checkpoints.is_owed(self.metrics.wal_write_bytes):
+        if self._flushes.checkpoints.is_due_for_log(self.metrics.wal_write_bytes):
             self.buffer.hurry(now_ms)
         if self._staged_snapshots.wanted is not None:
             self._install(self._staged_snapshots.wanted)
@@ -396,7 +396,7 @@ class Driver:
             self.space.tick(now_ms)
 
     def _judge_disk_delay(self, now_ms: int) -> None:
-        """Judge the disk by its unfinished writes; tell engine, core and operator."""
+        """Update the disk's state from its unsynced writes; tell engine, core and operator."""
         delay = self.disk_delay
         before = delay.state
         state = delay.look(now_ms, self.engine, self.journal.last_index)
@@ -425,7 +425,7 @@ class Driver:
         if not (proposals.waiting or proposals.changes or proposals.held):
             return
         if proposals.held:
-            self._refuse(proposals.late(now_ms), now_ms)
+            self._refuse(proposals.drop_overdue(now_ms), now_ms)
         if proposals.patience_ms and not self.engine.role.leader:
             proposals.hold(now_ms)
             return
@@ -469,7 +469,7 @@ class Driver:
             if out.send_snapshot or out.transferred:
                 io.snapshots += out.send_snapshot
                 io.transferred += out.transferred
-            self._timers.heed(out.next_deadline_ms, out.soon_ms)
+            self._timers.set_engine_deadlines(out.next_deadline_ms, out.soon_ms)
             if self._staged_snapshots.staged:
                 self._staged_snapshots.discard_unrequested()
 
@@ -480,7 +480,7 @@ class Driver:
             space_before = self.space.state
             if not self.writer.append_batch(persist, refused):
                 refused = refused or persist.sequence
-                # Once the reserve is used up too, only a shorter journal can make room.
+                # If the reserve is used up too, only dropping old entries can free space.
                 droppable = self.store.durable_applied() if space_before in ALARMED else 0
                 self._raft_inputs.append(raft.PersistRefused(persist.sequence, droppable))
                 self._outbox.withdraw(persist.sequence)
@@ -496,15 +496,15 @@ class Driver:
                 continue
             if sequences := proposals.give_up(outcome.token):
                 refused = core_inputs.Refused(sequences, is_disk_full)
-                fate = refused if outcome.refused else core_inputs.Lost(sequences)
-                self._perform(self.node.step(fate), now_ms)
+                report = refused if outcome.refused else core_inputs.Lost(sequences)
+                self._perform(self.node.step(report), now_ms)
         if role is not None:
             self._io.has_news = True
-            lead: Input = core_inputs.Deposed(role.term, role.leader)
+            role_input: Input = core_inputs.Deposed(role.term, role.leader)
             if role.is_leader:
-                lead = core_inputs.Elected(role.term)
-            outdated = core_inputs.Refused(proposals.outdated(), disk_full=False)
-            self._perform(chain(self.node.step(outdated), self.node.step(lead)), now_ms)
+                role_input = core_inputs.Elected(role.term)
+            outdated = core_inputs.Refused(proposals.drop_changes(), disk_full=False)
+            self._perform(chain(self.node.step(outdated), self.node.step(role_input)), now_ms)
 
     def _apply_some(self, now_ms: int) -> None:
         """Apply committed entries, as many as this turn's slice has room for."""
@@ -522,7 +522,7 @@ class Driver:
     # Snapshots of other members.
 
     def _install(self, wanted: tuple[int, int]) -> None:
-        """Record in the journal that a received store counts; `_tick` retries on a full disk."""
+        """Write the switch to a received store to the journal; `_tick` retries on a full disk."""
         staged = self._staged_snapshots.want(wanted)
         if self.writer.append_install(staged, lambda: self._switch_to(staged)):
             self._staged_snapshots.take(staged)
@@ -530,7 +530,7 @@ class Driver:
     def _switch_to(self, staged: Staged) -> None:
         """Replace this member's state by the received one: its frames are durable."""
         faultpoint("install.before")
-        # Clients may wait for the answers.
+        # Apply what is committed first: clients may be waiting for its answers.
         while self._apply_queue.begin_turn():
             self._apply_some(self.node.now_ms)
         self.store, state, dead = staged.take_over(self.store)
@@ -546,8 +546,9 @@ class Driver:
 
 
 def _may_send_long(node: Node, peer: int, data: bytes) -> bool:
-    """Whether to take a long message.
+    """Whether to accept a message above `SHORT_ENTRY_BYTES_MAX` from a peer.
 
-    An older member forwards long entries unchecked, and would drop them as a follower.
+    A member of an older release forwards long entries without checking them, but would drop them
+    as a follower. So its forwarded long entries are ignored.
     """
     return not forwards_long_entry(data) or node.membership.contacts.reads(peer, LONG_ENTRY_KIND)

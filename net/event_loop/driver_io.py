@@ -30,7 +30,7 @@ class Synced:
 
 @frozen
 class JobDone:
-    """A job ended with this result; after a full disk that is the error."""
+    """A job has ended. `result` is its return value, or an error such as `DiskFull`."""
 
     kind: str
     result: object
@@ -91,10 +91,10 @@ class SnapshotArrived(NamedTuple):
 
 
 class SnapshotGone(NamedTuple):
-    """The sending of a snapshot to a peer ended. `well`: the peer has it durably."""
+    """The sending of a snapshot to a peer ended. `succeeded`: the peer has it durably."""
 
     peer: int
-    well: bool
+    succeeded: bool
 
 
 class LeadershipTo(NamedTuple):
@@ -154,15 +154,15 @@ class Io:
         self.snapshots: list[tuple[int, int]] = []
         """(peer, index): send it the store, at that index or later; then report `SnapshotGone`."""
         self.transferred: list[tuple[int, bool]] = []
-        """(token, whether the target leads): the end of a `LeadershipTo`."""
+        """(token, whether the target leads now) of each `LeadershipTo` that has ended."""
         self.sync = 0
         """If not 0: sync the journal, then report that this batch is durable."""
         self.is_lone = False
         """Whether the sync is for one small batch, so that it may be done inline."""
         self.is_awaited = False
-        """Whether work continues right after the sync, without an answer of another member."""
+        """Whether a commit or an acknowledgement waits for this sync alone, and for no peer."""
         self.has_news = False
         """Whether term, leader, members, users or the compact revision may have changed."""
         self.busy = False
-        """Whether more bounded work waits: take another turn soon."""
+        """Whether another slice of work is waiting, so that the next turn is due at once."""
         self.next_deadline_ms = 0

@@ -1,8 +1,9 @@
 """Which forwarded packs a leader accepts: none that changes the members.
 
-INV-CHANGE-FITS: a change of members holds only for the table that its proposer checked as leader.
-One that leaves Raft's configuration alone travels in an ordinary pack, and a leader that has just
-handed over would forward it. The next leader may have checked another change against the same row.
+INV-CHANGE-FITS: a change of members is valid only for the member table that the leader checked it
+against. A change that does not affect Raft's configuration, such as new URLs, is in an ordinary
+pack, so a leader that has just stepped down would forward it. By then the new leader may have
+accepted another change of the same member.
 """
 
 from typing import get_args

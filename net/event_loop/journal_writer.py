@@ -17,7 +17,7 @@ from net.observe.metrics import Metrics
 from net.raft.replicator import Persist
 
 _FRAME_BYTES = 32
-"""About what the journal adds to a payload."""
+"""The approximate size of a frame without its payload."""
 
 
 class JournalWriter:
@@ -67,7 +67,7 @@ class JournalWriter:
         return self._append_then([StoreSwitch(generation, Index(index)).frame()], then)
 
     def append_install(self, staged: Staged, then: Callable[[], None]) -> bool:
-        """Do as `append_switch` for a received store, and restart the log behind it."""
+        """Like `append_switch`, for a received snapshot: the log continues after its index."""
         index = Index(staged.index)
         mark = SnapshotMark(index, Term(staged.term), b"")
         return self._append_then(

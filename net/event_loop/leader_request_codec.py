@@ -22,14 +22,14 @@ from core.model.operations import (
     Query,
 )
 
-_QUESTION = Struct(">QBqB")
+_LEASE_REQUEST = Struct(">QBqB")
 _HEAD = Struct(">QB")
 _FAILURE = Struct(">HI")
-_RENEWED = Struct(">qqq")
-_LEFT = Struct(">qqqqI")
+_KEEP_ALIVE_ANSWER = Struct(">qqq")
+_TTL_ANSWER = Struct(">qqqqI")
 _SIZE = Struct(">I")
 _USER = Struct(">QI")
-_CHANGED = Struct(">qQH")
+_MEMBERS_ANSWER = Struct(">qQH")
 _MEMBER = Struct(">QI")
 
 _KEEP_ALIVE, _TIME_TO_LIVE, _CHANGE, _BY_USER = 1, 2, 3, 4
@@ -51,13 +51,13 @@ def encode_request(number: int, query: Query | MembersChange) -> bytes:
     if isinstance(query, MembersChange):
         return _HEAD.pack(number, _CHANGE) + encode((0, number), query)
     if isinstance(query, LeaseKeepAlive):
-        return _QUESTION.pack(number, _KEEP_ALIVE, query.id, 0)
+        return _LEASE_REQUEST.pack(number, _KEEP_ALIVE, query.id, 0)
     if isinstance(query, AuthenticatedQuery):
         name = query.user.encode()
         head = _HEAD.pack(number, _BY_USER) + _USER.pack(query.auth_revision, len(name))
         return head + name + encode_request(number, query.query)
     assert isinstance(query, LeaseTimeToLive), "INV-LEADER-QUESTION"
-    return _QUESTION.pack(number, _TIME_TO_LIVE, query.id, query.keys)
+    return _LEASE_REQUEST.pack(number, _TIME_TO_LIVE, query.id, query.keys)
 
 
 def decode_request(data: bytes) -> tuple[int, Request]:
@@ -71,7 +71,7 @@ def decode_request(data: bytes) -> tuple[int, Request]:
             return number, command
         raise CodecError("a question that is a command about no member")
     try:
-        number, kind, lease_id, keys = _QUESTION.unpack(data)
+        number, kind, lease_id, keys = _LEASE_REQUEST.unpack(data)
     except StructError as error:
         raise CodecError(f"a question of {len(data)} bytes") from error
     if kind == _KEEP_ALIVE and not keys:
@@ -100,18 +100,21 @@ def encode_answer(number: int, answer: Answer) -> bytes:
     """Encode the answer to request `number`."""
     match answer:
         case Failure(code, text):
-            words = text.encode()
-            return _HEAD.pack(number, _FAILED) + _FAILURE.pack(code, len(words)) + words
+            encoded = text.encode()
+            return _HEAD.pack(number, _FAILED) + _FAILURE.pack(code, len(encoded)) + encoded
         case LeaseKeepAliveAnswer():
-            return _HEAD.pack(number, _KEEP_ALIVE) + _RENEWED.pack(*answer)
+            return _HEAD.pack(number, _KEEP_ALIVE) + _KEEP_ALIVE_ANSWER.pack(*answer)
         case LeaseTimeToLiveAnswer(revision, lease_id, ttl_s, granted_s, keys):
             parts = [_HEAD.pack(number, _TIME_TO_LIVE)]
-            parts.append(_LEFT.pack(revision, lease_id, ttl_s, granted_s, len(keys)))
+            parts.append(_TTL_ANSWER.pack(revision, lease_id, ttl_s, granted_s, len(keys)))
             for key in keys:
                 parts += (_SIZE.pack(len(key)), key)
             return b"".join(parts)
         case MembersAnswer(revision, log_index, members):
-            parts = [_HEAD.pack(number, _CHANGE), _CHANGED.pack(revision, log_index, len(members))]
+            parts = [
+                _HEAD.pack(number, _CHANGE),
+                _MEMBERS_ANSWER.pack(revision, log_index, len(members)),
+            ]
             for member in members:
                 row = row_of(member)
                 parts += (_MEMBER.pack(member.id, len(row)), row)
@@ -137,14 +140,14 @@ def _answer(kind: int, body: bytes) -> Answer:
             raise CodecError("a failure of the wrong size")
         return Failure(code, body[_FAILURE.size :].decode())
     if kind == _KEEP_ALIVE:
-        return LeaseKeepAliveAnswer(*_RENEWED.unpack(body))
+        return LeaseKeepAliveAnswer(*_KEEP_ALIVE_ANSWER.unpack(body))
     if kind == _CHANGE:
         return _members_answer(body)
     if kind != _TIME_TO_LIVE:
         raise CodecError(f"an answer of unknown kind {kind}")
-    revision, lease_id, ttl_s, granted_s, count = _LEFT.unpack_from(body)
+    revision, lease_id, ttl_s, granted_s, count = _TTL_ANSWER.unpack_from(body)
     keys: list[bytes] = []
-    position = _LEFT.size
+    position = _TTL_ANSWER.size
     for _ in range(count):
         (size,) = _SIZE.unpack_from(body, position)
         position += _SIZE.size
@@ -158,9 +161,9 @@ def _answer(kind: int, body: bytes) -> Answer:
 
 
 def _members_answer(data: bytes) -> MembersAnswer:
-    revision, log_index, count = _CHANGED.unpack_from(data)
+    revision, log_index, count = _MEMBERS_ANSWER.unpack_from(data)
     members: list[Member] = []
-    position = _CHANGED.size
+    position = _MEMBERS_ANSWER.size
     for _ in range(count):
         member_id, size = _MEMBER.unpack_from(data, position)
         position += _MEMBER.size

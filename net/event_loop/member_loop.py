@@ -105,7 +105,7 @@ class MemberLoop:
         if not host.sync_inline(batch):
             host.start_sync(batch)
         elif not io.is_awaited:
-            # A leader needs a follower's answer anyway: that turn steps the engine once for both.
+            # The leader must wait for a follower anyway, and handles both in that turn.
             self._synced_batch = batch
         else:
             if self._peers is not None and (acknowledgements := self.driver.release(batch)):
@@ -152,7 +152,7 @@ class MemberLoop:
 
 
 def _run_job(job: Job) -> object:
-    """Run a job. The errors that a member outlives become its result."""
+    """Run a job. An error that does not end the member is returned instead of raised."""
     try:
         faultpoint(f"{job.kind}.before")
         result = job.run()

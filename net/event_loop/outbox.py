@@ -23,14 +23,14 @@ from net.raft import replicator as raft
 class Outbox:
     """Messages that wait for an fsync, and requests of other members. Owned by the driver."""
 
-    __slots__ = ("_gated", "_persisted", "asked")
+    __slots__ = ("_gated", "_persisted", "unanswered")
 
     def __init__(self) -> None:
         self._persisted = 0
         """The last sequence number of the engine's writes that is durable."""
         self._gated: deque[tuple[int, PeerMessage]] = deque()
         """Messages, each with the sequence number that must be durable first, in order."""
-        self.asked = 0
+        self.unanswered = 0
         """How many requests forwarded by other members are not answered yet."""
 
     @property
@@ -65,34 +65,34 @@ class Outbox:
         while self._gated and self._gated[-1][0] >= sequence:
             self._gated.pop()
 
-    def ask(self, io: Io, effect: ForwardToLeader) -> None:
+    def forward(self, io: Io, effect: ForwardToLeader) -> None:
         """Forward a request to the leader."""
-        question = encode_request(effect.number, effect.query)
-        io.sends.append(PeerMessage(effect.leader, LEADER_REQUEST, question))
+        request = encode_request(effect.number, effect.query)
+        io.sends.append(PeerMessage(effect.leader, LEADER_REQUEST, request))
 
-    def heard(self, given: PeerMessage) -> Input | None:
+    def decode_forwarded(self, given: PeerMessage) -> Input | None:
         """Decode a forwarded request or its answer; None for the engine's messages."""
         peer, channel, data = given
         if channel == LEADER_REQUEST:
             number, query = decode_request(data)
-            self.asked += 1
+            self.unanswered += 1
             return inputs.ForwardedRequestReceived(ForwardedBy(peer, number), query)
         if channel == LEADER_ANSWER:
             return inputs.LeaderAnswered(*decode_answer(data))
         return None
 
-    def tell(self, io: Io) -> None:
+    def route_answers(self, io: Io) -> None:
         """Send answers to forwarded requests back; keep those for this member's clients."""
-        here: list[Reply] = []
+        local: list[Reply] = []
         for reply in io.replies:
             token = reply.token
             if isinstance(token, ForwardedBy):
-                self.asked -= 1
+                self.unanswered -= 1
                 answer = encode_answer(token.number, reply.answer)
                 io.sends.append(PeerMessage(token.peer, LEADER_ANSWER, answer))
             else:
-                here.append(reply)
-        io.replies = here
+                local.append(reply)
+        io.replies = local
 
 
 def progress_of(engine: raft.Replicator, last_index: int) -> inputs.Progressed | None:

@@ -38,8 +38,8 @@ class PendingSyncs:
         """Whether one small batch waits, and no sync is under way."""
         return not self.is_syncing and len(self.waiting) == 1 and self._size_bytes <= LONE_BYTES_MAX
 
-    def ask(self, io: Io, *, is_awaited: bool) -> None:
-        """Request a sync of all batches. `is_awaited`: no other member's answer is needed too."""
+    def request_sync(self, io: Io, *, is_awaited: bool) -> None:
+        """Ask the loop, through `io`, to sync all batches. `is_awaited` becomes `Io.is_awaited`."""
         io.is_lone = self.is_lone
         self.is_syncing = True
         io.sync = self.appended

@@ -1,4 +1,4 @@
-"""What the member loop runs on, and whom it serves: protocols only.
+"""The protocols of the member loop: its host, its clients and its peers.
 
 `Host` is the machine: clock, sync, send and jobs. Production and tier 2 of the simulator use
 `net.event_loop.thread_host`; tier 1 and the tests have hosts without threads.
@@ -16,7 +16,7 @@ class Host(Protocol):
     """The machine below a member. The loop calls every method in its own thread."""
 
     def now_us(self) -> int:
-        """Return a monotonic time for measurements. It decides nothing."""
+        """Return a monotonic time, for measurements only."""
         ...
 
     def sync_inline(self, batch: int) -> bool:
@@ -54,7 +54,7 @@ class Clients(Protocol):
     """The side that puts requests into the loop's inbox, and gets their answers."""
 
     def begin_turn(self, now_ms: int) -> None:
-        """Add the inputs that are due by time alone. The loop empties the inbox next."""
+        """Add the inputs of expired timers to the inbox, which the loop empties next."""
         ...
 
     def deliver(self, io: Io, took_us: int) -> None:
@@ -69,7 +69,7 @@ class Clients(Protocol):
         ...
 
     def close(self) -> None:
-        """Release what requests hold. No job runs any more."""
+        """Release the resources of open requests. All jobs have ended before this call."""
         ...
 
 

@@ -96,7 +96,7 @@ class Proposals:
         self.held += self.waiting
         self.waiting = []
 
-    def late(self, now_ms: int) -> list[int]:
+    def drop_overdue(self, now_ms: int) -> list[int]:
         """Drop commands that have waited too long for a leader; return their sequence numbers."""
         since_ms = self._since_ms
         late = [
@@ -125,14 +125,17 @@ class Proposals:
         return dropped
 
     def drop_all(self) -> list[int]:
-        """Drop all commands that are in no pack, and take no pack back; return their numbers."""
+        """Drop all commands that are in no pack; return their numbers.
+
+        Packs that are under way will not be proposed again if the engine refuses them.
+        """
         return self.drop_to(max([self.dropped_to, *self._queued(), *self._tokens]))
 
     def _queued(self) -> list[int]:
         commands = [each.sequence for each in self.held + self.waiting]
         return commands + [each.sequence for each in self.changes]
 
-    def outdated(self) -> list[int]:
+    def drop_changes(self) -> list[int]:
         """Drop the waiting membership changes, because a different leader had checked them.
 
         Return their sequence numbers.
@@ -141,7 +144,7 @@ class Proposals:
         return [each.sequence for each in changes]
 
     def take_back(self, token: int, now_ms: int) -> bool:
-        """Keep a refused pack's commands, to propose them again; false if one may not wait."""
+        """Queue the commands of a refused pack again; False if the pack must fail instead."""
         may_wait = self.patience_ms and token > self.dropped_to
         own = self._own.get(self._tokens.get(token, 0)) if may_wait else None
         if own is None or not _MAY_WAIT.issuperset(type(each.command) for each in own.commands):

@@ -21,7 +21,7 @@ class Rows(NamedTuple):
     put_count: int
     key_bytes: int
     value_bytes: int
-    """Like `key_bytes`, of the puts."""
+    """This and `key_bytes` count only puts."""
     delete_count: int
     """Commands that deleted a key."""
 
@@ -31,8 +31,8 @@ def rows_of(
 ) -> Rows:
     """Return the rows of commands that were just applied. `history` may have later changes too.
 
-    `commands` change no row. Where one is the put of the result at its place, the native form
-    shares its value: a copy in a fragmented heap costs as much as the rest of the row.
+    Only the native twin reads `commands`. If a command is the put that made the result at the same
+    position, the row shares its value: a copy would cost as much as the rest of the row.
     """
     rows: list[ChangeRow] = []
     put_count = key_bytes = value_bytes = delete_count = 0

@@ -39,7 +39,7 @@ class ScrubPace:
         return min(self.quiet_at_ms, self._slice_ms + GAP_MS_MAX)
 
     def freed(self, now_ms: int, change_count: int, put_bytes: int) -> None:
-        """Note a slice. Changes beyond its share count towards the next one."""
+        """Record that a slice ran. Changes beyond `CHANGES_PER_SLICE` count for the next one."""
         changes = change_count - self._change_count
         left = changes % CHANGES_PER_SLICE if changes >= CHANGES_PER_SLICE else 0
         self._change_count, self._put_bytes = change_count - left, put_bytes

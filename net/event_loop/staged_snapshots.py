@@ -36,7 +36,7 @@ class StagedSnapshots:
         self.wanted = None
 
     def discard_unrequested(self) -> None:
-        """After a step of the engine, which knows them all: discard those it did not ask for."""
+        """Discard all snapshots unless the engine wants one. Call it after an engine step."""
         if self.wanted is None:
             for staged in self.staged:
                 staged.discard()

@@ -175,7 +175,7 @@ class StoreBuffer:
         return due if due > self._not_before_ms else self._not_before_ms
 
     def wait(self, now_ms: int) -> None:
-        """Note a turn in which the store must not be written: a full batch is sealed.
+        """Seal the current batch if it is full. Call it in a turn that must not write the store.
 
         Each later turn then writes a batch of the usual size instead of everything at once.
         """
@@ -199,7 +199,7 @@ class StoreBuffer:
     def flush_some(self, store: Store, now_ms: int) -> bool:
         """Write about as much as one turn gathers, or a part of a long batch. Fails as `flush`."""
         rows = max(self._pace.flush_rows, len(self._changes))
-        # Behind a backlog the store must keep up with what the turns gather.
+        # With a backlog, write at least as many rows as this turn has added.
         part = max(STAGED_ROWS, len(self._changes)) if self._sealed else STAGED_ROWS
         if self._is_full() or not self._sealed:
             self._seal(now_ms)
@@ -215,7 +215,7 @@ class StoreBuffer:
         return len(self._changes) >= pace.flush_rows or self._value_bytes >= pace.flush_bytes
 
     def _next_deletable(self) -> tuple[list[int], int | None]:
-        """Take one batch's dead rows, ascending, and the revision that is then freed."""
+        """Take one batch's dead rows, ascending; with the last ones, their compact revision."""
         if not self._deletable:
             return [], None
         waiting, scrubbed = self._deletable[0]

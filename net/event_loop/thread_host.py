@@ -63,7 +63,7 @@ class ThreadHost:
         helper.submit(job.run, lambda result: done(result.unwrap()))
 
     def collect(self) -> int | None:
-        """Deliver the results of the threads."""
+        """Pass the results of finished jobs on; return the batch that became durable, if any."""
         batch = self._syncer.reached()
         self._jobs.deliver()
         if self._password_jobs is not None:

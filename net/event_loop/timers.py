@@ -9,7 +9,7 @@ NEVER_MS = 1 << 62
 TICK_MS = 50
 """Interval of ticks. Leases expire with this precision."""
 BUSY_TURNS = 25
-"""Above so many turns in `TICK_MS` no tick is skipped: finding out if it may be costs more."""
+"""With more turns than this per `TICK_MS`, no tick is skipped: the check costs more than a tick."""
 
 
 class Timers:
@@ -44,7 +44,7 @@ class Timers:
         """Make the next tick come after `TICK_MS`, even if nothing is due. Call after `ticked`."""
         self._may_skip = False
 
-    def heed(self, next_deadline_ms: int | None, soon_ms: int | None) -> None:
+    def set_engine_deadlines(self, next_deadline_ms: int | None, soon_ms: int | None) -> None:
         """Store the due times of the engine's last step. `soon_ms` cannot wait for a tick."""
         self._engine_due_ms = next_deadline_ms
         self.soon_at_ms = NEVER_MS if soon_ms is None else soon_ms

@@ -52,7 +52,7 @@ as in etcd."""
 
 
 class Assembled(NamedTuple):
-    """A member whose helper threads run, and whose reactor is ready to."""
+    """The parts of a member. Its helper threads run; its reactor does not yet."""
 
     loop: MemberLoop
     handle: MemberHandle
@@ -150,7 +150,7 @@ def _services(
 def _gateway(
     config: Config, services: Services, platform: Platform, in_thread: "InThread"
 ) -> "Gateway":
-    """Import it at its first request: a member without such clients starts sooner."""
+    """Create the JSON gateway. It is imported at its first request, which shortens the start."""
     from net.gateway.gateway import Gateway
 
     message_bytes_max = config.request_bytes_max + REQUEST_OVERHEAD_BYTES

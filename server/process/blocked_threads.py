@@ -1,4 +1,4 @@
-"""Notices a thread that a hanging disk blocks, where no sync of the journal shows it.
+"""Detects threads that a hanging disk blocks, in the cases that no journal sync reveals.
 
 The loop itself writes to the page cache and syncs small batches; the thread for jobs checkpoints
 the store, which may lie on another disk than the journal. A blocked thread cannot report itself, so
@@ -36,15 +36,15 @@ class BlockedThreads:
         return bool(self._blocked)
 
     def start(self) -> None:
-        """Start looking."""
+        """Start the thread that checks every `LOOK_S`."""
         threading.Thread(target=self._run, name="trine-watchdog", daemon=True).start()
 
     def close(self) -> None:
-        """Stop looking."""
+        """Stop that thread."""
         self._closed.set()
 
     def look(self) -> None:
-        """Log the threads that are blocked since the last look, and when none is any more."""
+        """Check once: log each newly blocked thread, and the recovery of the last one."""
         asleep = dict(self._waiting_for_io())
         blocked = {name for name, count in asleep.items() if self._asleep.get(name) == count}
         for name in sorted(blocked - self._blocked):

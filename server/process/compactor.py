@@ -15,7 +15,7 @@ LOOK_S = 1.0
 
 
 class Proposer(Protocol):
-    """Proposes commands of the member itself: the client port."""
+    """Proposes commands of the member itself, as `MemberHandle` does."""
 
     def offer(self, command: Command, then: Callable[[bool], None]) -> None:
         """Propose a command; `then` is called with whether it was applied."""
@@ -49,10 +49,10 @@ class Compactor:
         """Check once a second, without end."""
         while True:
             if self._node.leading_term and not self._is_waiting:
-                self._look()
+                self._compact_if_due()
             await trio.sleep(LOOK_S)
 
-    def _look(self) -> None:
+    def _compact_if_due(self) -> None:
         target = self._policy.step(self._now_ms(), self._node.state.revision)
         if target is None:
             return

@@ -69,7 +69,7 @@ class DamagedStarts:
 
 
 def is_damage(fault: Exception, where: Directory) -> bool:
-    """Whether the error of a start shows damage that lasts. Raises OSError."""
+    """Whether a start has failed for permanent damage, not a passing error. Raises OSError."""
     if isinstance(fault, JournalDamaged):
         return _is_journal_damaged(where)
     if isinstance(fault, StoreCutShort) or isinstance(fault.__cause__, BrokenStateError):
@@ -87,7 +87,7 @@ def _cluster_of(config: Config, where: Directory) -> Joined | None:
         return config.joined
     if (stored := _stored_cluster(where)) is not None or not is_real(where.vfs):
         return stored
-    from server.cluster.joining import listed_by_any  # Few starts need a client.
+    from server.cluster.joining import listed_by_any  # Rarely needed, so imported late.
 
     return listed_by_any(config)
 
@@ -95,7 +95,7 @@ def _cluster_of(config: Config, where: Directory) -> Joined | None:
 def _stored_cluster(where: Directory) -> Joined | None:
     """Return ids and members as the store has them, if the damage has spared those pages.
 
-    Only the oldest generation tells the ids: a received one has its sender's at first.
+    The ids come from the oldest generation: a received snapshot starts with its sender's ids.
     """
     stores = [salvage.owner_of(where.disk, path, where.vfs) for path in _stores(where)]
     if not stores or stores[-1] is None:

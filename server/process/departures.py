@@ -1,8 +1,8 @@
-"""Restarts a member in the same process when greetings say that it must go on with other files.
+"""Restarts a member in the same process when the cluster does not accept its data directory.
 
-    a blank founder of a cluster that exists    empties its directory, and joins
-    a directory whose successor the log names   runs on new files beside the old ones
-    those new files, once they hold the data    take the place of the old ones
+    it has no data, and its cluster exists already    it empties its directory, and joins
+    the log says that its directory is replaced       it runs on new files beside the old ones
+    those new files hold the cluster's data           it moves them into the place of the old ones
 
 `core.cluster.conduct` decides, and `server.process.rejoining` moves the files.
 """
@@ -29,20 +29,20 @@ from server.process.rejoining import (
     come_back,
     is_rejoining,
     leave,
+    mark_complete,
     rejoin,
     resume,
-    whole,
 )
 
 Restart = Callable[[Directory, str], object]
-"""Prepares the directory of a stopped member for its next start. The text is the time."""
+"""Prepares the directory of a stopped member for its next start; also takes a timestamp."""
 
 
 @contextmanager
 def next_start(config: Config, where: Directory, log: Logger) -> Generator[Config]:
     """Finish what an earlier run began in the directory; yield the configuration of the next run.
 
-    While that runs on new files, the lock of the data directory is held here.
+    If that run uses new files, this holds the lock of the data directory meanwhile.
     """
     if (joined := come_back(where)) is not None:
         config = evolve(config, joined=joined)
@@ -58,7 +58,7 @@ def next_start(config: Config, where: Directory, log: Logger) -> Generator[Confi
             lock.release()
         if found is not None:
             config = evolve(config, joined=found.joined)
-            _tell_moved(f"{where.data}/{found.aside}", found, log)
+            _log_moved(f"{where.data}/{found.aside}", found, log)
     yield config
 
 
@@ -77,7 +77,7 @@ class Departures:
         self.restart: Restart | None = None
         """What to do once the member has stopped; None if it ends."""
         self._greeter = greeter
-        self._port = port
+        self._handle = port
         self._stop = stop
         self._log = log
         self._is_on_new_files = is_on_new_files
@@ -94,9 +94,9 @@ class Departures:
         greeter = self._greeter
         refuses = greeter.refuses_clients or self._is_on_new_files or self.restart is not None
         # Clients know this error, and try another member.
-        self._port.refuse_clients(NO_LEADER if refuses else None)
+        self._handle.refuse_clients(NO_LEADER if refuses else None)
         if self._is_on_new_files and greeter.is_settled:
-            self._restart_with(whole)
+            self._restart_with(mark_complete)
         if greeter.restart_contacts is not None and self.restart is None:
             self._depart(greeter.restart_contacts)
 
@@ -117,7 +117,7 @@ class Departures:
     def _restart_with(self, restart: Restart) -> None:
         if self.restart is None and not self._is_ending:
             self.restart = restart
-            self._port.refuse_clients(NO_LEADER)
+            self._handle.refuse_clients(NO_LEADER)
             self._stop()
 
 
@@ -125,7 +125,7 @@ def _leave(back: Return, where: Directory, stamp: str) -> None:
     leave(where, back, stamp)
 
 
-def _tell_moved(path: str, found: Rejoin, log: Logger) -> None:
+def _log_moved(path: str, found: Rejoin, log: Logger) -> None:
     if found.may_lose_writes:
         log.error(
             "this member has joined a cluster with another history; its old files may hold "

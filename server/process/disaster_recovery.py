@@ -75,12 +75,12 @@ class Holding:
     cluster_id: int
     member_id: int
     members: tuple[Member, ...]
-    """As of what the store has applied."""
+    """The members at the store's applied index."""
     revision: int
     applied_index: int
     last_index: int
     last_term: int
-    """Of the journal: the surviving member with the highest (term, index) has the newest data."""
+    """The term of the last entry. The member with the highest (term, index) has the newest data."""
     size_bytes: int
 
     @property
@@ -203,9 +203,9 @@ def finish(places: Places) -> str:
 
 
 def _move_journal(journal: str, aside: str) -> None:
-    """Move a journal that lies apart: beside its directory, or into it if that must stay.
+    """Move a journal outside the data directory aside: rename its directory, or else its files.
 
-    The directory of a link stays, or the next journal would be created on another disk.
+    A symbolic link is not renamed, or the next journal would be created on another disk.
     """
     journal = os.path.abspath(journal)
     if os.path.islink(journal) or os.path.exists(os.path.join(journal, aside)):

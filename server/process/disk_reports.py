@@ -1,4 +1,4 @@
-"""What the operator is told about a disk that does not keep up, in the log."""
+"""Logs that a disk is slow or hangs, and what the operator should do."""
 
 from typing import Final
 

@@ -17,10 +17,10 @@ def has_room(where: Directory) -> bool:
 
     The write is necessary because the number of free bytes does not include file system quotas.
     """
-    return all(_takes_more(where, directory) for directory in {where.data, where.journal})
+    return all(_accepts_writes(where, directory) for directory in {where.data, where.journal})
 
 
-def _takes_more(where: Directory, directory: str) -> bool:
+def _accepts_writes(where: Directory, directory: str) -> bool:
     disk, path = where.disk, f"{directory}/{TRIAL}"
     if disk.free_bytes(directory) < where.reserve_bytes:
         return False

@@ -15,7 +15,7 @@ from typing import Final
 STORE_BYTES_MIN: Final = 256 << 20
 STEP_BYTES: Final = 64 << 20
 _PIECE_BYTES: Final = 1 << 20
-"""Mapped in one call, during which the loader cannot map memory itself."""
+"""Bytes per `madvise` call. The loader cannot map memory during a call."""
 _POLL_S: Final = 0.005
 
 _MADV_POPULATE_WRITE: Final = 23
@@ -36,7 +36,9 @@ def fetched_ahead(store_bytes: int) -> Generator[None]:
     libc.sbrk.argtypes, libc.sbrk.restype = [ctypes.c_ssize_t], ctypes.c_size_t
     libc.madvise.argtypes = [ctypes.c_size_t, ctypes.c_size_t, ctypes.c_int]
     over = threading.Event()
-    thread = threading.Thread(target=_follow, args=(libc, libc.sbrk(0), over), name="trine-pages")
+    thread = threading.Thread(
+        target=_populate_new_pages, args=(libc, libc.sbrk(0), over), name="trine-pages"
+    )
     libc.mallopt(_M_MMAP_THRESHOLD, _MMAP_BYTES_MIN)
     libc.mallopt(_M_TRIM_THRESHOLD, 2 * _MMAP_BYTES_MIN)
     libc.mallopt(_M_TOP_PAD, STEP_BYTES)
@@ -50,7 +52,7 @@ def fetched_ahead(store_bytes: int) -> Generator[None]:
         libc.malloc_trim(ctypes.c_size_t(0))
 
 
-def _follow(libc: ctypes.CDLL, address: int, over: threading.Event) -> None:
+def _populate_new_pages(libc: ctypes.CDLL, address: int, over: threading.Event) -> None:
     address -= address % mmap.PAGESIZE
     while not over.wait(_POLL_S):
         end = libc.sbrk(0)

@@ -1,7 +1,7 @@
 """Moves the heap of a large member into transparent huge pages, in a thread.
 
 A write touches a dozen places all over the heap, and with small pages most of them miss the TLB.
-Only stretches that are resident are moved, so memory hardly grows. `MADV_HUGEPAGE` is not used:
+Only resident ranges are moved, so memory hardly grows. `MADV_HUGEPAGE` is not used:
 with it the event loop's own page faults would wait for the kernel to compact memory.
 
 This acts only where the kernel leaves the choice to the process (`madvise`), from Linux 6.1 on.
@@ -20,9 +20,9 @@ from net.observe.telemetry import SILENT, Logger
 HEAP_BYTES_MIN: Final = 96 << 20
 """A smaller heap stays as it is."""
 GROWTH_BYTES_MIN: Final = 16 << 20
-"""Small pages must have grown by so much since the last pass, for another one."""
+"""Another pass runs only if the memory in small pages has grown by this much."""
 CHANGES_MIN: Final = 10_000
-"""Changes between two looks at the heap: a quiet member starts no thread."""
+"""Number of changes between two checks of the heap, so that an idle member starts no thread."""
 
 _SETTINGS: Final = Path("/sys/kernel/mm/transparent_hugepage")
 _HUGE_BYTES: Final = 2 << 20
@@ -43,16 +43,17 @@ class HugePages:
         self._thread: threading.Thread | None = None
 
     def tick(self, change_count: int) -> None:
-        """Start a pass if enough has changed. The count includes the changes that a start
-        loaded."""
+        """Start a pass if enough has changed. `change_count` includes those loaded at the start."""
         if not self._is_wanted or abs(change_count - self._change_count) < CHANGES_MIN:
             return
         if self._thread is None or not self._thread.is_alive():
             self._change_count = change_count
-            self._thread = threading.Thread(target=self._follow, name="trine-pages", daemon=True)
+            self._thread = threading.Thread(
+                target=self._collapse_if_grown, name="trine-pages", daemon=True
+            )
             self._thread.start()
 
-    def _follow(self) -> None:
+    def _collapse_if_grown(self) -> None:
         """Pass over the heap if it is large and has grown. Blocks meanwhile."""
         try:
             small_bytes, huge_bytes = heap_bytes()

@@ -29,7 +29,7 @@ from server.process.refusals import RefusedToStartError
 
 FOUNDERS_MAX = 1_000
 FIRST_RELEASE_LIFE = 1
-"""Stands for all starts of a directory under the first release, which drew no numbers."""
+"""The id of all starts under release 0.1.0, which gave starts no ids."""
 _OWNER = Struct(">Q")
 _LIFE = Struct(">Q")
 
@@ -43,7 +43,8 @@ def identify(
 ) -> Incarnation:
     """Return the incarnation of the directory, including this start; a new one if it has none.
 
-    `known` says which starts other members remember. A new directory is `successor`, unless 0.
+    `known` says which starts other members remember. A new directory gets the incarnation
+    `successor`, or a random one if that is 0.
     Raises RefusedToStartError if the files come from two directories.
     """
     number, lives = _owner(journal.owner)
@@ -72,7 +73,7 @@ def identify(
     try:
         journal.own(_OWNER.pack(number) + b"".join(map(_LIFE.pack, lives)))
     except DiskFull:
-        lives = lives[:-1] or lives  # The start before this one stands for both.
+        lives = lives[:-1] or lives  # This start reuses the id of the previous one.
     lineage = meta.noted_id(store.meta, meta.LINEAGE_NOTE)
     return Incarnation(number, lives, lineage, successor=life)
 
@@ -81,7 +82,7 @@ def _remembered(known: KnownMembers | None, before: Sequence[int]) -> set[int]:
     """Return the starts of this directory that other members may remember."""
     if known is None:
         return set()
-    # Release 0.1.1 did not record them: it is most likely the last one.
+    # Release 0.1.1 did not record which start a member saw: assume one of the last two.
     for member in known.record.met.keys() - known.record.shown.keys() if before else ():
         known.show(member, (before[-2:][0], before[-1]))
     return {life for lives in known.record.shown.values() for life in lives}

@@ -1,4 +1,4 @@
-"""Warns of a memory limit that comes near: the kernel's kill leaves no line in the member's log."""
+"""Warns when memory nears its limit, because an OOM kill leaves no line in the member's log."""
 
 from typing import Final
 

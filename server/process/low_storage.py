@@ -17,7 +17,7 @@ _FAILURE_LOG_MS = 600_000
 def free_bytes(where: Directory, log: Logger) -> int:
     """Return the free space of the data or the journal directory, whichever has less.
 
-    A disk that cannot tell has none, as in k8s-dqlite.
+    If the free space cannot be read, return 0, as k8s-dqlite does.
     """
     try:
         return min(where.disk.free_bytes(each) for each in (where.data, where.journal))
@@ -39,7 +39,7 @@ class LowStorage:
     ) -> None:
         self._votes = votes
         self.setting = setting
-        self._port = port
+        self._handle = port
         self._stop = stop
         self._log = log
         self._is_low = False
@@ -52,8 +52,8 @@ class LowStorage:
         if was_low and not self._is_low:
             self._log.info("disk space is no longer low", free_bytes=free)
         if self._is_low and not was_low:
-            tell = self._log.error if action == "terminate" else self._log.warn
-            tell("low disk space on this member: free some",
+            report = self._log.error if action == "terminate" else self._log.warn
+            report("low disk space on this member: free some",
                  free_bytes=free, least_bytes=least_bytes, action=action)  # fmt: skip
         if not self._is_low or self._is_acting or action == "none":
             return
@@ -62,11 +62,11 @@ class LowStorage:
         self._is_acting = True
         if action == "terminate":
             self._stop()
-        elif self._port.let_another_lead(self._handed_over):
+        elif self._handle.let_another_lead(self._handed_over):
             self._log.info("transferring leadership to another member: low disk space on this one")
         else:
             # Where roles are assigned automatically, a stand-by or a spare takes the vote too.
-            self._port.hand_over(self._handed_over)
+            self._handle.hand_over(self._handed_over)
 
     def _handed_over(self, succeeded: bool = True) -> None:
         self._is_acting = False

@@ -60,8 +60,8 @@ async def run_member(config: Config, log: Logger, ground: Platform | None = None
     try:
         while True:
             where = platform.directory(config)
-            with next_start(config, where, log) as now:
-                ended = await _run(now, log, platform, damaged)
+            with next_start(config, where, log) as current:
+                ended = await _run(current, log, platform, damaged)
             if isinstance(ended, int):
                 return ended
             ended(where, _stamp(platform))
@@ -263,9 +263,9 @@ async def _guard_reserve(opened: Opened, where: Directory, platform: Platform, l
     """Keep the reserve file complete; notice when a full disk has free space again."""
     driver = opened.driver
     while True:
-        is_whole = await platform.in_thread(opened.reserve.fill)
+        is_complete = await platform.in_thread(opened.reserve.fill)
         # A member that never had space for a reserve resumes without one.
-        may_resume = driver.space.is_full and (is_whole or not driver.space.is_reserve_gone)
+        may_resume = driver.space.is_full and (is_complete or not driver.space.is_reserve_gone)
         if may_resume and await platform.in_thread(partial(has_room, where)):
             driver.space.freed()
             if driver.node.refuses_puts:

@@ -1,7 +1,7 @@
-"""Gives control and cluster files their view of the running member, and starts their tasks.
+"""Connects the `/control` endpoint and the cluster files to the running member, and starts them.
 
-Rule: a view without state of its own, over the driver and the client port; all of it is used in
-the reactor's task.
+Rule: a view without state of its own, over the driver and the member's handle. Only the
+reactor's task uses it.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class MemberView:
     def __init__(self, opened: Opened, port: MemberHandle) -> None:
         self._driver = opened.driver
         self._identity = opened.identity
-        self._port = port
+        self._handle = port
 
     @property
     def member_id(self) -> int:
@@ -74,7 +74,7 @@ class MemberView:
 
     def begin(self, method: str, call: Call, message: bytes) -> None:
         """Begin a request to this member itself; `call` gets the answer."""
-        self._port.ask(method, call, message)
+        self._handle.ask(method, call, message)
 
 
 class ControlServices:
@@ -90,10 +90,10 @@ class ControlServices:
         *,
         wake: Callable[[], None],
     ) -> None:
-        presence = MemberView(opened, port)
+        view = MemberView(opened, port)
         self.tables = Tables(opened.driver.node, port.give, wake)
         self.control = Control(
-            presence,
+            view,
             config,
             now_ms=ground.now_ms,
             wake=wake,
@@ -102,11 +102,11 @@ class ControlServices:
             boundary=port.boundary,
             has_users=lambda: opened.driver.node.state.auth.enabled,
         )
-        self._bulletin = ClusterFiles(
-            presence, config, log, tell=self.control.update_own, in_thread=ground.in_thread
+        self._cluster_files = ClusterFiles(
+            view, config, log, tell=self.control.update_own, in_thread=ground.in_thread
         )
 
     def start(self, nursery: trio.Nursery) -> None:
         """Start the tasks of the control endpoint and the cluster files."""
         nursery.start_soon(self.control.run)
-        nursery.start_soon(self._bulletin.run)
+        nursery.start_soon(self._cluster_files.run)

@@ -173,7 +173,7 @@ def _own_urls(config: Config) -> tuple[str, ...]:
 def first_contacts(config: Config, restored: Sequence[Member] = ()) -> Mapping[int, Contact]:
     """Return the members that the configuration names, or those that a snapshot was restored for.
 
-    The configuration counts for a member that was restored alone: it may have newer URLs.
+    A member that was restored alone uses the configuration, which may have newer URLs.
     """
     if len(restored) > 1:
         return {each.id: Contact(each.id, each.name, each.peer_urls) for each in restored}
@@ -190,7 +190,7 @@ def first_contacts(config: Config, restored: Sequence[Member] = ()) -> Mapping[i
 
 @frozen
 class LogRoster:
-    """`net.peers.mesh.Roster`: the applied members, then those in the log, then the first list."""
+    """Implements `net.peers.mesh.Roster`. Applied members override those of the configuration."""
 
     driver: Driver
     first: Mapping[int, Contact]

@@ -55,8 +55,8 @@ from server.process.systemd import ServiceManager
 
 GRACE_MS = 5_000
 REQUEST_MS = 5_000
-"""etcd's: requests older than this and two election timeouts fail with "request timed out"; whether
-they were applied is unknown."""
+"""As in etcd, a request fails with "request timed out" after this plus two election timeouts;
+whether it was applied is unknown."""
 YOUNG_OBJECTS_MAX = 5_000
 """Allocations between two collections of young objects; one takes about 0.3 ms."""
 
@@ -69,7 +69,7 @@ class Running:
 
     opened: Opened
     handle: MemberHandle = field(alias="port")
-    """What the tasks of the process can ask of the member."""
+    """Takes requests of the process's own tasks. The constructor calls it `port`."""
     reactor: Reactor
     make_monitor: Callable[[Callable[[], None]], MemberMonitor] | None = None
     """Starts the monitor, given a function that stops the member. A simulation never calls it."""
@@ -133,7 +133,7 @@ class Platform(Protocol):
         ...
 
     def now_us(self) -> int:
-        """Return the same in microseconds, for measurements only."""
+        """Return a monotonic time in microseconds, for measurements only."""
         ...
 
     def date(self) -> str:
@@ -177,7 +177,8 @@ class OsPlatform:
     def _forget_last_run(self) -> None:
         """Free the data of a member that restarts in this process, before it loads any again.
 
-        The parts of a run refer to each other, and are frozen (`_each_second`).
+        The parts of a run form reference cycles, and `_each_second` has hidden them from the
+        garbage collector.
         """
         if self._reactor is not None:
             self._reactor = self._sockets = None

@@ -1,7 +1,7 @@
 """Lets a second core read the rows of a large store while the first one copies and hashes them.
 
-The native `versions_of` releases the interpreter for that, a third of a start. Only passing objects
-are made in the thread: glibc would keep the memory of lasting ones for that thread alone.
+The native `versions_of` releases the GIL while it copies and hashes, which is a third of a start.
+The thread creates only short-lived objects: glibc would tie long-lived ones to that thread's arena.
 """
 
 from collections.abc import Callable, Generator, Iterator
@@ -13,7 +13,7 @@ from net.store.batch import ChangeRow
 CHUNK_BYTES: Final = 2 << 20
 """Each chunk costs two switches between the threads, and two chunks are in memory at a time."""
 _ROW_BYTES: Final = 256
-"""About what a row takes beside its value."""
+"""The approximate memory of a row without its value."""
 _value: Callable[[ChangeRow], bytes | None] = itemgetter(9)
 
 

@@ -45,7 +45,7 @@ class Readiness:
         on_ready: Callable[[], None] | None = None,
     ) -> None:
         self._driver = driver
-        self._port = port
+        self._handle = port
         self._log = log
         self._manager = manager
         self._urls = urls
@@ -99,7 +99,7 @@ class Readiness:
             verdicts.append(succeeded)
             has_verdict.set()
 
-        self._port.ask_barrier(then, self._now_ms() + int(timeout_s * 1000))
+        self._handle.ask_barrier(then, self._now_ms() + int(timeout_s * 1000))
         self._wake()
         with trio.move_on_after(timeout_s):
             await has_verdict.wait()

@@ -96,7 +96,7 @@ class Directory:
     reserve_bytes: int = RESERVE_BYTES
     pace: Pace = DEFAULT_PACE
     home: str = field(default="", kw_only=True)
-    """For the new files of a member that rejoins: its data directory, which has the reserve."""
+    """While a member rejoins: its real data directory, which holds the reserve. Else empty."""
 
     def for_rejoining(self) -> "Directory":
         """Return where a member that rejoins keeps its new files."""
@@ -155,8 +155,8 @@ def open_member(
     starts read them. A member that joins has no founders. `bits` draws the incarnation of the
     directory and the number of this start (`core.cluster.incarnations`); without it neither is
     written. `successor`: the incarnation of a new directory, if the log has named it already.
-    Without an `engine` the member is alone, and its whole journal is applied. `clock_us` serves
-    histograms.
+    Without an `engine` the member is alone, and its whole journal is applied. `clock_us` is read
+    only for histograms.
 
     If the disk is full, the reserve is released and everything is tried once more. Garbage
     collection is off meanwhile, and excludes the loaded data afterwards: that has no cycles, and a
@@ -228,7 +228,7 @@ def _open_member(
             incarnation = identify(journal, store, bits, known, successor)
         _check_journal_covers_store(journal, store)
         is_alone = began_alone(store, founders)
-        _found(journal, store, _founders(store, founders))
+        _append_founders(journal, store, _founders(store, founders))
         if incarnation is not None:
             founded = founding_index(journal)
             incarnation = evolve(incarnation, founding_index=founded, began_alone=is_alone)
@@ -399,7 +399,7 @@ def _open_journal(where: Directory) -> tuple[Journal, Recovered]:
 def _open_store(where: Directory, found: Recovered, identity: Identity, log: Logger) -> Store:
     generation = found.store_switch.generation if found.store_switch is not None else 1
     untouched = found.store_switch is None and found.last_index == 0
-    if untouched and _is_unmade(where, found):
+    if untouched and _is_store_missing(where, found):
         return Store.create(where.disk, where.data, identity=identity, vfs=where.vfs)
     if isinstance(where.disk, EncryptedDisk):
         encrypt_store(where.disk, where.data, generation, state_faults, log)
@@ -414,11 +414,11 @@ def _open_store(where: Directory, found: Recovered, identity: Identity, log: Log
     return store
 
 
-def _is_unmade(where: Directory, found: Recovered) -> bool:
+def _is_store_missing(where: Directory, found: Recovered) -> bool:
     """Whether there is no store yet, or the remains of one that a loss of power left unfinished.
 
-    The journal is begun first: a store without one was restored, and is damaged if it cannot be
-    read, however small it is.
+    A first start creates the journal before the store. So a store without a journal was restored:
+    if it cannot be read it is damaged, not unfinished.
     """
     if not where.disk.exists(state_path(where.data, 1)):
         return True
@@ -452,8 +452,8 @@ def restored_for(store: Store) -> Sequence[Member]:
 def _founders(store: Store, listed: Sequence[Member]) -> Sequence[Member]:
     """Return the first members of the cluster: those of a restore, or those that the flags list.
 
-    A restore counts whatever the flags list, as in etcd: with other flags each of several members
-    would found a cluster of its own. For a member restored alone the flags may give newer URLs.
+    As in etcd, the members of a restore override the flags: otherwise members with different flags
+    would each found their own cluster. For a member restored alone the flags may give newer URLs.
     """
     if store.meta.notes.get(JOURNAL_NOTE) != JOURNAL_BEGINS:
         return listed
@@ -465,20 +465,20 @@ def _founders(store: Store, listed: Sequence[Member]) -> Sequence[Member]:
     return listed
 
 
-def _found(journal: Journal, store: Store, founders: Sequence[Member]) -> None:
+def _append_founders(journal: Journal, store: Store, founders: Sequence[Member]) -> None:
     """Start the log of a new cluster with its founders, if no member is known.
 
-    The store has the ID of this member. Founders without it are from another start: a crash came
-    between, and k8s-dqlite's way draws new IDs. Founders of another cluster than the one that a
-    snapshot was restored for come from unrelated flags. In both cases the member is alone.
+    The member founds a cluster alone if `founders` do not fit its store. Either they lack its ID:
+    the first start crashed, and a cluster of k8s-dqlite's form draws new IDs at each try. Or the
+    store was restored for another cluster than the one that the flags describe.
     """
     if not founders or store.members():
         return
     index, own = store.applied[0], store.meta.member_id
     ids = [founder.id for founder in founders]
     is_restored = store.meta.notes.get(JOURNAL_NOTE) == JOURNAL_BEGINS
-    is_theirs = own in ids and (not is_restored or cluster_id(ids) == store.meta.cluster_id)
-    begins = is_theirs and (is_restored or (index == 0 and journal.first_index == 1))
+    is_founder = own in ids and (not is_restored or cluster_id(ids) == store.meta.cluster_id)
+    begins = is_founder and (is_restored or (index == 0 and journal.first_index == 1))
     found(journal, founders, own=own, after=index, begins=begins)
 
 
@@ -501,7 +501,7 @@ def state_faults(database: Database) -> Iterator[str]:
     try:
         rows = database.chunks("SELECT * FROM change ORDER BY number", 4096)
         state, _ = load(facts_in(database), rows)
-        _require_written(read_meta(database), state)
+        _require_state_hash(read_meta(database), state)
     except BrokenStateError as error:
         yield str(error)
 
@@ -510,7 +510,7 @@ def load_received(store: Store) -> Steps[tuple[State, list[int]]]:
     """Read a store that another member sent. Raises StoreError if it is inconsistent."""
     try:
         state, dead = yield from loading(facts_of(store), store.rows())
-        _require_written(store.meta, state)
+        _require_state_hash(store.meta, state)
     except BrokenStateError as error:
         raise StoreError(f"{store.path} is inconsistent: {error}") from error
     return state, dead
@@ -535,11 +535,11 @@ def _read(store: Store) -> tuple[State, list[int]]:
             state, dead = load(facts, ahead)
     else:
         state, dead = load(facts, chunks)
-    _require_written(store.meta, state)
+    _require_state_hash(store.meta, state)
     return state, dead
 
 
-def _require_written(meta: Meta, state: State) -> None:
+def _require_state_hash(meta: Meta, state: State) -> None:
     wanted = meta.notes.get(STATE_NOTE)
     if wanted and wanted != f"{state.state_hash():016x}":
         raise BrokenStateError("its rows do not match the stored state hash")

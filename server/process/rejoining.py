@@ -6,12 +6,12 @@
     DIR/before-join-<time>/   then the old files, moved there one by one, and never deleted;
                               with the file `LOST` if they may hold writes that the cluster lacks
 
-INV-DATA-KEPT: until the new files are whole, the old ones stay where `trine recover` finds them.
+INV-DATA-KEPT: until the new files are complete, the old ones stay where `trine recover` finds them.
 
 A founder without data needs none of this (`leave`):
 
-    DIR/join                  first, durably: its identity, and that its files go
-    DIR/join                  again, without that: an empty directory that joins
+    DIR/join                  first, durably: its identity, and a mark that its files are to go
+    DIR/join                  rewritten without the mark once they are gone; the next start joins
 
 Rule: the next start finishes a move that was interrupted. All files are accessed through the disk
 port, so that the simulator can crash in the middle. Files that people wrote stay where they are.
@@ -55,7 +55,7 @@ class Phase(StrEnum):
     CLEARS = "clears"
     """It deletes the new files of an earlier attempt."""
     RECEIVES = "receives"
-    """It runs on the new files, and serves no client. `whole` ends this."""
+    """It runs on the new files, and serves no client. `mark_complete` ends this."""
     MOVES_OLD = "moves-old"
     MOVES_NEW = "moves-new"
 
@@ -74,7 +74,7 @@ class Rejoin:
 
     joined: Joined
     successor: int = 0
-    """The incarnation of the new files, which the log names; 0: they draw one, and wait for it."""
+    """The incarnation that the log names for the new files; 0: draw one, and await approval."""
     may_lose_writes: bool = False
     phase: Phase = Phase.CLEARS
     aside: str = ""
@@ -88,7 +88,7 @@ def rejoin(where: Directory, wanted: Rejoin) -> None:
     _record(where, evolve(wanted, may_lose_writes=has_lost, phase=Phase.CLEARS))
 
 
-def whole(where: Directory, stamp: str) -> None:
+def mark_complete(where: Directory, stamp: str) -> None:
     """Have the next start put the new files in place: they hold the cluster's data.
 
     `stamp` is the time, as part of the name of the folder for the old files.
@@ -102,10 +102,10 @@ def whole(where: Directory, stamp: str) -> None:
 
 
 def resume(where: Directory) -> Rejoin | None:
-    """Move files as far as the file `rejoin` says; return what it said last, None without one.
+    """Continue the rejoin that the file `rejoin` records; return its last content, or None.
 
-    With the phase RECEIVES the member must run in `where.for_rejoining()`. With any other it is
-    over, and the old files are in `aside`. The caller holds the directory's lock.
+    In the phase RECEIVES the member must run in `where.for_rejoining()`. In any other the rejoin
+    is complete, and the old files are in `aside`. The caller holds the directory's lock.
     """
     found, new = _read_rejoin(where), where.for_rejoining()
     if found is None:

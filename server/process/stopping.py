@@ -3,7 +3,7 @@
     before it serves      the process exits at once: nothing was acknowledged, and the next start
                           recovers as after a crash
     while it serves       `server/process/platform.py` receives them and shuts down in order
-    while it closes       as before it serves
+    while it closes       the process exits at once, too
 
 Process 1 of a container only gets signals that it has a handler for, so there is one at any time.
 SIGPWR and SIGQUIT act like SIGTERM: container managers send SIGPWR when their machine shuts down,

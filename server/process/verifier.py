@@ -25,8 +25,8 @@ PAUSE_S: Final = 0.02
 """The pause after each slice: a pass reads at most 50 MiB of pages, or 6,400 rows, a second."""
 RETRY_S_MIN: Final = 0.1
 RETRY_S: Final = 10
-"""The pause after a failed repair doubles up to this. The first is short: a repair of the store,
-for which that of the journal waits, is often over by then, and a crash meanwhile costs the data."""
+"""The pause after a failed journal repair doubles up to this. The first pause is short: the repair
+often only waits for that of the store, and a crash before it succeeds loses this member's data."""
 
 T = TypeVar("T")
 
@@ -54,7 +54,7 @@ class Verifier:
             disk = plain_of(driver.store.disk)
             damage = await self._perform(journal_pass(driver.journal, disk))
         except StoreClosed:
-            return  # Its successor was verified when it was written.
+            return  # A new store has replaced it, and was verified when it was written.
         except OSError as error:
             self.log.warn("cannot verify store and journal this time", reason=str(error))
             return

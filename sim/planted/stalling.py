@@ -59,5 +59,5 @@ def logs_are_cut_only_after_changes() -> Generator[None]:
     def never(self: Checkpoints, logged_bytes: int) -> bool:
         return False
 
-    with swapped(Checkpoints, "is_owed", never):
+    with swapped(Checkpoints, "is_due_for_log", never):
         yield

@@ -18,7 +18,7 @@ from core.events.inputs import CommandReceived, CommandsReceived, Committed, Inp
 from core.model.codec import ProposalId
 from core.mvcc.state import State
 from core.node import Node
-from net.etcd.calls import Call, Hidden
+from net.etcd.calls import Call, InternalCall
 from sim.audit.members import OBSERVED, Audit, one_by_one
 from sim.audit.offers import Offers
 from sim.audit.states import require_consistent
@@ -100,7 +100,7 @@ class CommonLog:
         self.excused |= gone
 
     def _offered(self, token: object, proposal: ProposalId) -> None:
-        if isinstance(token, Call) and not isinstance(token, Hidden):
+        if isinstance(token, Call) and not isinstance(token, InternalCall):
             asked = self.streams.get((str(token.connection.owner), token.stream.id))
             if asked is not None:
                 self._calls[proposal] = asked

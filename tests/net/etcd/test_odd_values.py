@@ -7,7 +7,7 @@ import pytest
 from core.events.inputs import CommandReceived
 from core.model.operations import AlarmSet
 from net.etcd import services, user_checks
-from net.etcd.calls import Hidden
+from net.etcd.calls import InternalCall
 from net.etcd.login import NAME_BYTES_MAX
 from net.etcd.login_queue import ALL_WAITING_MAX, AT_ONCE_MAX, WAITING_MAX, LoginQueue, Source
 from net.pb import auth_pb2, rpc_pb2 as pb
@@ -68,7 +68,7 @@ def test_an_odd_value_is_an_invalid_argument(world, number):
 
 def test_an_alarm_that_an_older_release_stored_is_shown_and_can_be_disarmed(world):
     client = world.connect()
-    world.handle.give(CommandReceived(Hidden(bool), AlarmSet(5, 200, True), 0))
+    world.handle.give(CommandReceived(InternalCall(bool), AlarmSet(5, 200, True), 0))
     world.settle()
     assert client.call(MAINTENANCE + "Status", pb.StatusRequest()).errors == [
         "memberID:5 alarm:200 "

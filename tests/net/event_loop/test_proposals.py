@@ -73,8 +73,8 @@ def test_what_has_waited_too_long_for_a_leader_is_never_proposed() -> None:
     packs.hold(0)
     packs.waiting.append(propose(3))
     packs.hold(60)
-    assert packs.late(99) == []
-    assert packs.late(100) == [1, 2]
+    assert packs.drop_overdue(99) == []
+    assert packs.drop_overdue(100) == [1, 2]
     packs.release(100)
     assert packs.waiting == [propose(3)]
 
@@ -91,7 +91,7 @@ def test_a_pack_that_was_refused_is_offered_again_after_a_while() -> None:
     assert (again.token, again.payload) == (made.token, made.payload)
     assert packs.take_back(again.token, 2_000)
     # It has waited since it was refused first.
-    assert packs.late(2_000) == [1, 2]
+    assert packs.drop_overdue(2_000) == [1, 2]
     assert packs.give_up(made.token) == []
 
 
@@ -100,7 +100,7 @@ def test_changes_of_members_do_not_outlive_the_leader_that_judged_them() -> None
     packs.changes += [remove(2), remove(3)]
     (first, _) = packs.make_changes()
     packs.changes.append(remove(4))
-    assert packs.outdated() == [4]
+    assert packs.drop_changes() == [4]
     assert not packs.take_back(first.token, 0)
     assert packs.give_up(first.token) == [2]
 
@@ -114,4 +114,4 @@ def test_what_is_applied_is_no_longer_waited_for() -> None:
     packs.commands(raft.Entry(1, 1, made.payload))
     packs.waiting.append(propose(1))
     packs.hold(500)
-    assert packs.late(500) == []
+    assert packs.drop_overdue(500) == []

@@ -19,9 +19,9 @@ from server.process.rejoining import (
     come_back,
     folders_with_lost_writes,
     leave,
+    mark_complete,
     rejoin,
     resume,
-    whole,
 )
 from sim.environment.disk import PowerLost, SimDisk
 
@@ -134,7 +134,7 @@ def test_the_old_files_stay_in_place_until_the_new_ones_are_whole() -> None:
     disk = ready()
     assert resume(directory(disk)) == Rejoin(JOINED, 77, phase=Phase.RECEIVES)
     assert files(disk).items() > {**OLD, **KEPT}.items()
-    whole(directory(disk), "T")
+    mark_complete(directory(disk), "T")
     assert resume(directory(disk)) == Rejoin(JOINED, 77, False, Phase.MOVES_NEW, "before-join-T")
     assert (files(disk), resume(directory(disk))) == (IN_PLACE, None)
     assert not disk.exists("/data/rejoining")
@@ -143,12 +143,12 @@ def test_the_old_files_stay_in_place_until_the_new_ones_are_whole() -> None:
 @pytest.mark.parametrize("survival", ["all", "none", "some"])
 def test_the_files_change_places_whenever_the_power_fails(survival: str) -> None:
     disk = ready()
-    whole(directory(disk), "T")
+    mark_complete(directory(disk), "T")
     before = disk.operations
     resume(directory(disk))
     for at in range(1, disk.operations - before + 1):
         disk = ready(at)
-        whole(directory(disk), "T")
+        mark_complete(directory(disk), "T")
         disk.faults.power_loss_at = disk.operations + at
         with pytest.raises(PowerLost):
             resume(directory(disk))
@@ -167,7 +167,7 @@ def test_a_second_attempt_deletes_only_the_new_files_and_remembers_lost_writes()
     resume(directory(disk))
     assert files(disk) == {**OLD, **KEPT}
     received(directory(disk))
-    whole(directory(disk), "T")
+    mark_complete(directory(disk), "T")
     resume(directory(disk))
     assert files(disk).keys() - IN_PLACE.keys() == {f"/data/before-join-T/{LOST}"}
 
@@ -175,7 +175,7 @@ def test_a_second_attempt_deletes_only_the_new_files_and_remembers_lost_writes()
 def test_an_earlier_folder_of_the_same_second_is_not_overwritten() -> None:
     disk = ready()
     disk.make_directory("/data/before-join-T")
-    whole(directory(disk), "T")
+    mark_complete(directory(disk), "T")
     found = resume(directory(disk))
     assert found is not None
     assert found.aside == "before-join-T+"
@@ -217,7 +217,7 @@ def test_a_journal_that_is_mounted_in_the_data_directory_stays_on_its_disk(tmp_p
     rejoin(where, Rejoin(JOINED, 77))
     resume(where)
     received(where)
-    whole(where, "T")
+    mark_complete(where, "T")
     resume(where)
     assert [each.name for each in (data / "before-join-T").iterdir()] == ["state-1.db"]
     assert (data / "journal/before-join-T/journal" / SEGMENT).read_bytes() == b"journal"
