@@ -132,7 +132,7 @@ class Core:
         return answer
 
     def changes(self, after: int) -> Sequence[Version]:
-        """Return the changes behind a revision in order, as a watch sees them.
+        """Return the changes after a revision in order, as a watch sees them.
 
         Raises RequestError if some are compacted.
         """
@@ -143,7 +143,7 @@ class Core:
         return [change for revision in revisions for change in state.changes.at(revision)]
 
     def advance(self, elapsed_ms: int) -> None:
-        """Let time pass: leases expire, and their keys go. With leases it costs a step a second."""
+        """Let time pass: leases expire, and their keys go. With leases each second costs a step."""
         if elapsed_ms < 0:
             raise ValueError(f"time does not go back: elapsed_ms is {elapsed_ms}")
         node = self._node
@@ -224,7 +224,7 @@ def _require_bytes(part: object) -> None:
 
 
 def _require_types(txn: Txn) -> None:
-    """Raise TypeError for what no request on the wire can say, and the core does not expect."""
+    """Raise TypeError for a field of a type that no request on the wire can have."""
     waiting: list[object] = [txn]
     while waiting:
         match waiting.pop():

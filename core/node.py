@@ -231,7 +231,7 @@ class Node:
         return any(kind == AlarmKind.NOSPACE for _, kind in self.state.alarms)
 
     def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
-        """Whether these commands are far from every limit, and may come as `CommandsReceived`."""
+        """Whether no limit can refuse these commands, so they may be one `CommandsReceived`."""
         return self.commands.admits_all(commands)
 
     def _drain(self) -> Sequence[Effect]:
@@ -429,7 +429,7 @@ class Node:
                 self._effects.append(EndStream(stream, errors.NO_LEADER))
 
     def on_stands_aside(self, given: inputs.StandsAside) -> None:
-        """Fail all requests that need the log while the member stands aside, also later ones."""
+        """Begin or cease to fail all requests that need the log, because the disk hangs."""
         self._steps = self._table()
         self._timeouts.stands_aside(self.now_ms, is_aside=given.is_aside)
         if given.is_aside:

@@ -170,7 +170,7 @@ def refusal_in_log(state: State, command: Command) -> Failure | None:
 
 
 def refusal_of_user(state: State, command: Command) -> Failure | None:
-    """Return what `apply` would answer now to a user that may not give this command; else None."""
+    """Return the error of `apply` if the command's user lacks a permission now; else None."""
     refused = denial(state, command) if state.auth.enabled else None
     return refused and (_refused_by_alarm(state, command) or refused)
 

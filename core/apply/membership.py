@@ -72,7 +72,7 @@ def refusal(state: State, command: MembersChange) -> Failure | None:
 
 
 def addressed(members: Mapping[int, Member], command: MembersChange) -> MembersChange:
-    """Return the command with the current role, which must be the same when it is applied."""
+    """Return the command with the member's current role as the condition for applying it."""
     if isinstance(command, RoleAssign) and command.id in members:
         return command._replace(was=int(members[command.id].role))
     return command

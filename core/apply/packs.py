@@ -23,7 +23,7 @@ from core.requests.node_view import NodeView
 from core.requests.pending_proposals import PendingProposals
 
 COMMANDS_MIN = 3
-"""From so many commands on, it pays to admit them together and to prefetch their keys."""
+"""At least so many commands are admitted together, and their keys are prefetched."""
 
 
 class Applier:
@@ -39,7 +39,7 @@ class Applier:
         on_facts: Callable[[Applied], None],
         on_own: Callable[[int], None],
     ) -> None:
-        """`on_own` gets the sequence number of each own proposal that is no write."""
+        """`on_own` gets the sequence number of each of this member's proposals that is no write."""
         self.expired_count = 0
         """Number of leases that expired since this member started."""
         self.physical: list[Reply] = []
@@ -92,7 +92,7 @@ class Applier:
             self.answer_physical()
 
     def answer_physical(self) -> None:
-        """Answer the physical compactions: the state holds no compacted version any more."""
+        """Answer the clients of physical compactions, once all compacted versions are freed."""
         self._effects += self.physical
         self.physical.clear()
 

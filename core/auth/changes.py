@@ -66,7 +66,7 @@ def change(auth: Auth, command: AuthChange) -> Changed | Failure:
 
 
 def first_change(command: AuthChange) -> Changed | Failure | None:
-    """Return what a command would do where auth was never used; None: nothing.
+    """Return the result of a command in a cluster that never used auth; None if it is a no-op.
 
     Such a command need not enter the log.
     """

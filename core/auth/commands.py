@@ -28,7 +28,7 @@ class AuthDisable(NamedTuple):
 
 
 class UserAdd(NamedTuple):
-    """Add a user. One without a password shows a certificate with its name."""
+    """Add a user. One without a password logs in by a client certificate with its name."""
 
     name: str
     password_hash: bytes = b""
@@ -92,7 +92,7 @@ class RoleRevokePermission(NamedTuple):
 
 
 class Authenticate(NamedTuple):
-    """Give a user a token, whose password was checked at `auth_revision`.
+    """Issue a token to a user whose password was checked at `auth_revision`.
 
     All members learn the token, which becomes `secret`, a dot, and the index of the log entry.
     """

@@ -1,8 +1,8 @@
 """Whether a user may have a request carried out: the checks of etcd, in etcd's order.
 
-They are made where the state is known that the request meets: for a command when it is applied, so
-in the order of the log; for a query when it is answered. A request that was admitted under an
-older auth revision is refused, and its client repeats it: INV-AUTH-IN-ORDER. Pure. Source: etcd
+Each request is checked against the state that it reads or changes: a command when it is applied, so
+in the order of the log; a query when it is answered. A request that was admitted under an older
+auth revision is refused, and its client repeats it: INV-AUTH-IN-ORDER. Pure. Source: etcd
 server/etcdserver/apply/auth.go and v3_server.go (behaviour, not code).
 """
 
@@ -230,13 +230,13 @@ def _lease_refusal(
         return None
     for lease in leases:
         # All keys give the same reason, so any one that is refused will do.
-        for key in _doubtful_keys(auth, who, lease, writes=writes):
+        for key in _unchecked_keys(auth, who, lease, writes=writes):
             if refused := _key_refusal(auth, who, key, writes=writes):
                 return refused
     return None
 
 
-def _doubtful_keys(auth: Auth, who: Identity, lease: Lease, *, writes: bool) -> Iterable[bytes]:
+def _unchecked_keys(auth: Auth, who: Identity, lease: Lease, *, writes: bool) -> Iterable[bytes]:
     """Return the keys of a lease that still need a check for this user.
 
     Each key is checked once for a user and an auth revision, not once for each put.

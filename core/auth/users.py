@@ -59,11 +59,11 @@ class RoleText(NamedTuple):
     """One for each permission."""
     body: bytes
     is_sorted: bool
-    """Whether the permissions do ascend by key: those of a snapshot are taken as they are."""
+    """Whether the permissions ascend by key. Those of a restored snapshot may not."""
 
     @classmethod
     def of(cls, role: Role) -> "RoleText":
-        """Write all lines."""
+        """Return a role with all lines of its row."""
         lines = tuple(map(_line, role.permissions))
         is_sorted = all(one.key <= other.key for one, other in pairwise(role.permissions))
         return cls(role, lines, b"\n".join(lines), is_sorted)
@@ -90,11 +90,11 @@ class Auth:
     users: dict[str, User] = field(factory=dict[str, User])
     roles: dict[str, Role] = field(factory=dict[str, Role])
     _rights: dict[str, Rights] = field(factory=dict[str, Rights], eq=False, repr=False)
-    """Merged permissions of users that asked for something since the last change."""
+    """Cache of each user's merged permissions. A change of users or roles clears it."""
     _texts: dict[str, RoleText] = field(
         factory=dict[str, RoleText], init=False, eq=False, repr=False
     )
-    """Of the roles that were changed since the start."""
+    """Cache of the rows of the roles that were changed since this member started."""
 
     @property
     def is_used(self) -> bool:
@@ -221,7 +221,10 @@ def _line(permission: Permission) -> bytes:
 
 
 def _word(kind: int) -> bytes:
-    """Return the word of a kind. A number that etcd does not know is stored, and allows nothing."""
+    """Return the name of a permission's kind.
+
+    A number that etcd does not know is stored, and allows nothing.
+    """
     try:
         return PermissionKind(kind).name.lower().encode()
     except ValueError:

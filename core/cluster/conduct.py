@@ -3,9 +3,9 @@
     greeting -> `doubt_after`: a doubt for each other member -> `conduct_of` -> `posture_of`
              -> `step_after`: whether it goes on in this directory
 
-A doubt holds the member back, and destroys nothing. It lasts until a later greeting with the same
-member removes it, it `lapses`, or this member restarts. INV-DATA-KEPT: a directory with data is
-left only for the successor that a committed entry names.
+A doubt limits what the member does, and deletes no data. It lasts until a later greeting with the
+same member removes it, it `lapses`, or this member restarts. INV-DATA-KEPT: a directory with data
+is left only for the successor that a committed entry names.
 """
 
 from collections.abc import Set
@@ -22,14 +22,16 @@ class Doubt(IntEnum):
 
     NONE = 0
     BESIDE = 1
-    """Another cluster has this member, and an operator may have meant that: a restore, or a new
-    cluster of one at an old address."""
+    """Another cluster also lists this member, perhaps by an operator's intent.
+
+    That follows a restore, or the start of a new cluster of one at an old address.
+    """
     FORKED = 2
     """Two histories of the cluster exist, and both may have writes."""
     OUTDATED = 3
     """It is an old copy, or was replaced: it may have forgotten votes and entries."""
     UNFIT = 4
-    """It has less than another history, or its data differs from that of a majority."""
+    """Another history is to replace its own, or its state hash differs from a majority's."""
 
 
 class Conduct(Enum):
@@ -37,7 +39,7 @@ class Conduct(Enum):
 
     SERVES = auto()
     ASKS = auto()
-    """It could begin a history of its own, so it first asks the others: it elects no leader."""
+    """It elects no leader until it has greeted the others: it could begin a second history."""
     STANDS_APART = auto()
     """It serves no client and does not lead alone. It may find a quorum with members that agree."""
     ABSTAINS = auto()
@@ -50,10 +52,10 @@ class Conduct(Enum):
 
 
 class Naming(Enum):
-    """How far a member has come with the log entry that names its directory, in this order."""
+    """Whether a member has received and applied the log entry that names its directory."""
 
     LACKS_ENTRY = auto()
-    """Its log ends before that entry: the votes there are those of its predecessor."""
+    """Its log ends before that entry, so a vote that the log gives it is its old directory's."""
     REPLAYS = auto()
     """It is empty, or has not applied that entry: its data is incomplete."""
     UNNAMED = auto()
@@ -62,7 +64,7 @@ class Naming(Enum):
 
 
 class Posture(NamedTuple):
-    """What a member does with its directory now. `posture_of` makes every change of it."""
+    """What a member may do with its data directory now. Only `posture_of` computes it."""
 
     conduct: Conduct = Conduct.ASKS
     naming: Naming = Naming.UNNAMED
@@ -82,7 +84,7 @@ class Step(Enum):
     JOINS = auto()
     """It is a blank founder of a cluster that exists: it restarts as a member that joins."""
     REJOINS = auto()
-    """A committed entry names its successor: it restarts as that, beside its old files."""
+    """A committed entry names its successor: it moves its files aside, and restarts as that."""
 
 
 def doubt_after(
@@ -130,7 +132,7 @@ def lapses(doubt: Doubt, own: Claim) -> bool:
 
 
 def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:
-    """Return what a member does under these doubts. One member's word stops no working quorum."""
+    """Return what a member does under these doubts. One peer's claim stops no working quorum."""
     if Doubt.UNFIT in doubts or (Doubt.OUTDATED in doubts and not own.is_current):
         return Conduct.ABSTAINS
     if not own.has_leader and (
@@ -141,7 +143,10 @@ def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:
 
 
 def posture_of(conduct: Conduct, own: Claim, admitted_at: int) -> Posture:
-    """Return the posture. `admitted_at`: the entry that named it while it was empty, or 0."""
+    """Return what a member may do with its directory.
+
+    `admitted_at`: the index of the entry that named the directory while it was empty, or 0.
+    """
     if own.last_index < admitted_at:
         return Posture(conduct, Naming.LACKS_ENTRY, withholds=True)
     if own.standing == Standing.EMPTY or own.applied_index < admitted_at:
@@ -165,14 +170,14 @@ def must_ask(own: Claim, others: Set[int], answered: Set[int], unreached: Set[in
 
 
 def is_answer(claim: Claim | None, theirs: Verdict) -> bool:
-    """Whether a greeting ends the wait for that member: it knows the cluster, and has judged."""
+    """Whether a greeting ends the wait of `must_ask`: the peer has a log that is not outdated."""
     return claim is None or (
         claim.standing != Standing.EMPTY and theirs is not Verdict.SELF_OUTDATED
     )
 
 
 def restrained(verdict: Verdict, conduct: Conduct, claim: Claim | None) -> Verdict:
-    """Turn COUNTS into AGAIN if the judge's conduct forbids this connection."""
+    """Turn COUNTS into AGAIN if this member's conduct forbids the connection."""
     founds = claim is not None and claim.standing == Standing.FOUNDING
     is_closed = conduct is Conduct.ABSTAINS or (conduct is Conduct.ASKS and founds)
     return Verdict.AGAIN if verdict is Verdict.COUNTS and is_closed else verdict

@@ -10,7 +10,7 @@ _OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
 
 
 class Matter(StrEnum):
-    """What a greeting has shown."""
+    """The problem that a greeting has shown. `ADVICE` has the text of each for operators."""
 
     OUTDATED = "outdated"
     OTHER_IS_OUTDATED = "other-is-outdated"

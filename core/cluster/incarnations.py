@@ -7,8 +7,9 @@ the greeting of a member with it.
 
 INV-GREETING-POSTPONES: every verdict but COUNTS means "not now", and the next greeting is judged
 anew. Only a committed entry replaces a directory: the leader names an `applicant` in the log once
-the old directory was silent for ten election timeouts (`core.cluster.pending_change`).
-`core.cluster.conduct` says what a member does with the verdicts on its own directory.
+the old directory was silent for ten election timeouts (`core.cluster.pending_change`). The member
+that checks a greeting is called the judge. `core.cluster.conduct` says what a member does with the
+verdicts on its own directory.
 
 INV-EVIDENCE-FRESH: a claim answers a challenge. Facts that grow with time (acknowledged and
 committed entries, starts) are compared with what the judge knew before it sent that challenge.
@@ -36,7 +37,7 @@ class Standing(IntEnum):
     """What the log of a data directory contains."""
 
     EMPTY = 0
-    """Nothing, and it will not found a cluster: it joins an existing one."""
+    """No entries. The member joins an existing cluster, and founds none."""
     FOUNDING = 1
     """Only the founders' entries: it has never heard a leader."""
     UNNAMED = 2
@@ -64,7 +65,7 @@ class Claim(NamedTuple):
     """Whether it knows a leader with a quorum of several members."""
     applied_index: int = 0
     names_you: tuple[int, int] = (0, 0)
-    """The incarnation that its table names for the receiver, and the index of that entry.
+    """The receiver's incarnation in the sender's member table, and the index of its entry.
 
     (0, 0) for a member that no entry names yet, `NO_MEMBER` for one that the table lacks.
     """
@@ -117,7 +118,7 @@ class Verdict(IntEnum):
 
     COUNTS = 0
     WAITS = 1
-    """The log does not name this directory, as far as the judge has it."""
+    """The judge's log has no entry yet that names this directory."""
     OUTDATED = 2
     """An old copy, or a directory that a committed entry has replaced."""
     IS_FORGOTTEN = 2
@@ -127,7 +128,7 @@ class Verdict(IntEnum):
     YIELDS = 3
     """The name of SELF_OUTDATED in release 0.1.1."""
     OTHER_LINEAGE = 4
-    """One of the two directories comes from a restore that the other does not come from."""
+    """The two directories descend from different restores, or only one from a restore."""
     TOO_OLD = 5
     """It runs a release that names no incarnation, in a cluster whose log names them."""
     OTHER_HISTORY = 6
@@ -137,7 +138,7 @@ class Verdict(IntEnum):
 
 
 class LocalView(NamedTuple):
-    """What the member that checks a greeting knows; "before" means before it sent its challenge."""
+    """What the member that checks a greeting knows."""
 
     members: Mapping[int, Member]
     """The member table as of `applied_index`."""
@@ -148,13 +149,13 @@ class LocalView(NamedTuple):
     leads: bool = False
     """Whether the member that checks is the leader."""
     acknowledged: int = 0
-    """As leader: the index up to which the other had acknowledged the log before; else 0."""
+    """As leader: the peer's match index when the challenge was sent; else 0."""
     replaced_at: int = 0
     """The newest entry in the log, applied or not, that replaces the other's directory; else 0."""
     term_before: int = 0
-    """Its term before, in which it counted `acknowledged`."""
+    """Its term when it sent the challenge, in which it counted `acknowledged`."""
     committed: int = 0
-    """The highest index that it knew before to be committed in the other's lineage."""
+    """The highest committed index of the peer's lineage that it knew when it sent the challenge."""
     is_foreign: bool = False
     """Whether it has found earlier that this directory has another history."""
     replaces: bool = True
@@ -197,8 +198,9 @@ def judge(view: LocalView, peer: int, claim: Claim | None, seen: LastSeen | None
 def applicant(view: LocalView, claim: Claim, verdict: Verdict) -> int:
     """Return the incarnation that may replace a directory after this verdict; 0 for none.
 
-    Only a leader that has applied all earlier terms knows enough. INV-DATA-KEPT: a directory of
-    another history is replaced only if it `gives_way`, and none by a leader that has less.
+    Only a leader that has applied an entry of its own term decides. INV-DATA-KEPT: a directory of
+    another history is replaced only if it `gives_way`; one of the same history only if it has
+    applied no more than the leader.
     """
     own = view.own
     if not (view.leads and own.applied_term == own.term):
@@ -224,7 +226,7 @@ def gives_way(claim: Claim, other: Claim) -> bool:
 
 
 def supersedes(member: Member | None, applied_index: int, claim: Claim) -> bool:
-    """Whether a table, applied up to an index, no longer allows a connection that was accepted.
+    """Whether the member table now names another directory than that of an open connection.
 
     The next greeting then decides.
     """
@@ -316,7 +318,7 @@ def _is_old_copy(view: LocalView, claim: Claim, seen: LastSeen | None) -> bool:
 
 
 def _has_gone_on_without(own: Claim, claim: Claim) -> bool:
-    """Whether a peer has entries or a leader that the only voter never gave it."""
+    """Whether a peer has later entries or a later leader than this member, the only voter."""
     if claim.is_given_up:
         return False
     # In its own term the other may have missed the entry that left only one voter.

@@ -1,4 +1,4 @@
-"""Whether a member's state is its cluster's data, or only what a new directory has got so far."""
+"""Whether a new member has received enough of its cluster's data to serve it."""
 
 from core.model.settings import NodeConfig
 from core.mvcc.state import State

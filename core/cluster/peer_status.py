@@ -83,7 +83,7 @@ class PeerStatus:
             self._waiting.pop(peer, None)
 
     def elected(self, now_ms: int) -> None:
-        """Forget what belongs to another term: the others' progress, and who waits."""
+        """Forget the followers' progress and the waiting directories of an earlier term."""
         self._began_ms = now_ms
         self._matches = {}
         self._last_index = 0

@@ -89,7 +89,7 @@ class MembershipQueue:
         return self.propose_next(standing)
 
     def keep(self, standing: Leadership) -> list[Reply]:
-        """Publish this member's attributes, keep roles, and continue the queue; return answers."""
+        """Publish this member's attributes, assign roles, continue the queue; return answers."""
         state = standing.state
         if (standing.leading_term or standing.leader) and (
             publish := self._attributes_to_publish(state)
@@ -148,7 +148,7 @@ class MembershipQueue:
 
     @property
     def knows_first_release(self) -> bool:
-        """Whether this member ran the first release, or has met a member that did."""
+        """Whether this member ran release 0.1.0, or has met a member that did."""
         return self._config.is_upgraded or self.contacts.met_first_release
 
     def successor(self, state: State) -> int:
@@ -201,7 +201,7 @@ class MembershipQueue:
         return self._config.member_id in state.removed
 
     def role_to_leave_with(self, state: State) -> RoleAssign | None:
-        """Return the role to request before this member leaves; None if there is none to hand on.
+        """Return the role to request before this member stops; None if it need not change.
 
         A stand-by asks too, so that the leader gives it no vote while it stops.
         """
@@ -254,12 +254,12 @@ class MembershipQueue:
         return _for_clients(replies)
 
     def _is_leave(self, token: object, command: MembersChange) -> bool:
-        """Whether a change is the request of a member that stops, where roles are automatic."""
+        """Whether a stopping member asks to become a spare, in a cluster with automatic roles."""
         is_spare = isinstance(command, RoleAssign) and command.role == MemberRole.SPARE
         return is_spare and token is not OWN and self._config.voters_wanted > 0
 
     def _leaving(self) -> list[int]:
-        """Return the members that are stopping. One that is still connected later has stayed."""
+        """Return the members that announced within `LOST_MS` that they stop."""
         return [each for each, at_ms in self._leaving_ms.items() if self.now_ms - at_ms < LOST_MS]
 
     def _view(self, state: State) -> LeaderView:

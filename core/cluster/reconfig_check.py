@@ -30,7 +30,7 @@ from core.model.operations import (
 
 @frozen
 class LeaderView:
-    """What the leader knows: the member table, its own id, its contacts and the time."""
+    """What the leader knows: the member table, its own id, its connections and the time."""
 
     members: Mapping[int, Member]
     own: int

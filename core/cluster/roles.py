@@ -120,7 +120,7 @@ def _split(
 ) -> tuple[list[Member], list[Member]]:
     """Return the members of a role in two lists: connected now or lately, and lost.
 
-    A new role goes only to members that are connected now: see `Contacts.is_in_sync`.
+    A new role goes only to members that are connected now: see `PeerStatus.is_in_sync`.
     """
     there: list[Member] = []
     lost: list[Member] = []

@@ -57,7 +57,7 @@ class ReadReady(NamedTuple):
 class Refused(NamedTuple):
     """These proposals never entered the log: the disk is full, or there is no leader.
 
-    No sequences and a full disk: the log still had room, but the store cannot take what it holds.
+    Without sequences it reports that the store met a full disk, though the journal did not.
     """
 
     sequences: Sequence[int]
@@ -71,7 +71,7 @@ class DiskRoom(NamedTuple):
 
 
 class StandsAside(NamedTuple):
-    """This member cannot keep up with the log while the others go on, or it can again."""
+    """This member's disk hangs while the others commit, so it fails requests; or that has ended."""
 
     is_aside: bool
 
@@ -186,7 +186,7 @@ class WatchCreateReceived(NamedTuple):
     stream: WatchStream
     want: WatchCreate
     who: Identity | Failure = ANONYMOUS
-    """The client, or why it is not known. It counts only while auth is enabled."""
+    """The client's user, or the error of its login. It is read only while auth is enabled."""
 
 
 class WatchCanceled(NamedTuple):

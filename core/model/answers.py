@@ -144,7 +144,7 @@ class RangeChunk(NamedTuple):
 
 
 class MembersAnswer(NamedTuple):
-    """The members by id, once a change of them is applied at `log_index`."""
+    """The member table after the change at `log_index`."""
 
     revision: int
     log_index: int

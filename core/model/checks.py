@@ -152,9 +152,9 @@ _ENDS, _BEGINS, _PUTS = range(3)
 class _Writes:
     """The writes of a branch, numbered in etcd's order: deletes, nested transactions, puts.
 
-    A put collides with the earlier writes that are not hidden from it. Deletes may overlap each
-    other. A delete with the range end "\\0" collides with no put, as in etcd, whose interval for it
-    is inverted.
+    A put collides with each earlier write of its key that can run together with it. Deletes may
+    overlap each other. A delete with the range end "\\0" collides with no put, as in etcd, whose
+    interval for it is inverted.
     """
 
     __slots__ = ("_events", "_has_deletes", "_last_put")

@@ -78,9 +78,9 @@ _ALARM = Struct(">QBB")
 _USER = Struct(">QI")
 _COUNTS = Struct(">III")
 _TXN_TO_KEY = Struct(">BQQIIIBBBII")
-"""Head, counts and compare of a transaction with one compare."""
+"""The layout of a transaction with one compare, up to that compare's key."""
 _OPERAND_TO_KEY = Struct(">qBqBII")
-"""The compare's operand, then kind and fields of the put that follows."""
+"""The layout from the compare's operand up to the key of the put that follows."""
 
 LONG_ENTRY_KIND = 65
 """A capability, not a command: a member that reads this kind accepts entries above

@@ -34,7 +34,7 @@ class _Fold(NamedTuple):
 
 
 def crc32c(data: bytes, before: int = 0) -> int:
-    """Return the CRC of `data`, or of all that gave `before` and `data` behind it."""
+    """Return the CRC of `data`. `before`: the CRC of the bytes that precede it, if any."""
     crc = before ^ _MASK
     for at in range(0, len(data), _BLOCK_BYTES):
         crc = _register(data[at : at + _BLOCK_BYTES], crc)
@@ -69,7 +69,7 @@ class Checksum:
 
 
 def _register(data: bytes, crc: int) -> int:
-    """Return the shift register of the CRC behind `data`, at most one block."""
+    """Return the CRC's shift register after `data`, which is at most one block."""
     size = len(data)
     if size <= 2 * _SHORT_BYTES:
         return _short(data, crc)
@@ -94,7 +94,7 @@ def _short(data: bytes, crc: int) -> int:
 
 @cache
 def _table() -> tuple[int, ...]:
-    """Return the register that each byte leaves behind."""
+    """Return the register after each of the 256 possible bytes."""
     return tuple(_times_x(byte, 8) for byte in range(256))
 
 
@@ -117,7 +117,7 @@ def _plan(size_bytes: int) -> tuple[_Fold, ...]:
 
 
 def _sparse_fold(bits: int) -> tuple[int, tuple[int, ...]] | None:
-    """Return the fold by three terms that takes most off; None for a short message."""
+    """Return the fold by three terms that shortens a message most; None for a short one."""
     best: tuple[int, tuple[int, ...]] = 0, ()
     scale = 1
     while (degree := _SPARSE_DEGREE * scale) < bits:
@@ -129,7 +129,7 @@ def _sparse_fold(bits: int) -> tuple[int, tuple[int, ...]] | None:
 
 
 def _dense_fold(bits: int) -> tuple[int, tuple[int, ...]]:
-    """Return the fold of the front half, by all terms of the power that stands behind it."""
+    """Return the fold of the front half onto the rest, by all terms of x**k mod P."""
     # Terms reach up to x**31, which has to lie behind the front.
     front = min((bits - 32) // 16 * 8, bits - _SHORT_BYTES * 8)
     power = _times_x(1 << 31, bits - front)

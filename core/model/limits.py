@@ -16,13 +16,16 @@ TXN_KEYS_MAX = 500_000
 TXN_ANSWER_BYTES_MAX = 64 << 20
 """Bytes that the reads of a transaction may return beyond the size of the store."""
 TURN_WORK_MAX = 65_536
-"""Work of costly requests under way at which further ones wait: about 0.1 s. It is also 64 MiB of
-values that `ignore_value` stores once more, which the quota sees only when they are applied."""
+"""Costly requests wait once those under way amount to this much work: about 0.1 s.
+
+It is also 64 MiB of values that `ignore_value` stores once more, which the quota sees only when
+they are applied.
+"""
 LONG_WORK_MIN = 3 * TURN_WORK_MAX
 """After a request with this much work, the next costly one waits a tick, so that other writes
 pass."""
 PART_WORK = 16
-"""The work of a compare or an operation. That of a visited key, and of a copied KiB, is 1."""
+"""Units of work for a compare or an operation. A visited key and a copied KiB cost 1 each."""
 POSTPONED_BYTES_MAX = 256 << 20
 POSTPONED_MS_MAX = 7_000
 """Postponed requests beyond this memory or time are refused: "too many requests"."""
@@ -35,9 +38,9 @@ REQUEST_OVERHEAD_BYTES = 524_288
 """What a gRPC message may hold beyond the request limit before the transport refuses it."""
 
 PART_BYTES_MAX = 54
-"""Most bytes that the codec adds to one compare or operation: a range takes 61 for 7."""
+"""Most bytes that the codec adds to one compare or operation: a range of 7 bytes takes 61."""
 ENCODED_PER_BYTE_MAX = 10
-"""Most bytes of a command for each byte of its request; a few dozen more for a tiny one."""
+"""Most bytes of an encoded command for each byte of its request, plus a few dozen in all."""
 COMMAND_BYTES_MAX = 2 * REQUEST_BYTES_MOST
 """The longest encoded command that any member admits, whatever its flags. The limits of entries
 and of frames between members follow from it, so that members may differ in their flags."""

@@ -66,7 +66,7 @@ class ChangeKind(IntEnum):
     DEMOTE = 4
     REMOVE = 5
     REPLACE = 6
-    """Another incarnation replaces it, without a vote: that one has nothing of the log."""
+    """The member gets a new data directory. That has no log yet, so the member loses its vote."""
 
 
 class Change(NamedTuple):

@@ -336,7 +336,7 @@ class AuthenticatedQuery(NamedTuple):
 
 
 class Recheck(NamedTuple):
-    """Refuse a command that lacks a right or space, as of a linearizable read; else propose it."""
+    """After a linearizable read: refuse a command for auth or NOSPACE, or else propose it."""
 
     command: Command
 

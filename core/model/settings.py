@@ -34,8 +34,8 @@ class NodeConfig:
     token_ttl_s: int = 300
     """How long a simple token lasts without use."""
     incarnation: int = 0
-    """Which data directory this is (`core.cluster.incarnations`); 0: the leader logs none."""
+    """The id of this data directory (`core.cluster.incarnations`); 0: the log is to name none."""
     is_upgraded: bool = False
-    """Whether the first release created this data directory."""
+    """Whether release 0.1.0 created this data directory."""
     replaces_directories: bool = True
     """Whether, as leader, it replaces lost and outdated data directories without an operator."""

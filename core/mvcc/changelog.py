@@ -163,7 +163,7 @@ class ChangeLog:
         return low + bisect_left(range(low, self.last + 1), number, key=last_number)
 
     def exchange(self, version: Version) -> None:
-        """Put an equal version in the place of a change, if the log still has that change."""
+        """Replace a change by an equal version, such as its delta, if the log still has it."""
         revision = version.mod
         if revision < self.first:
             return

@@ -69,7 +69,7 @@ def scrub_step(state: State, revisions: int = SCRUB_SLICE_REVISIONS) -> list[int
 
 
 def _thin_out(state: State, revision: int) -> None:
-    """Leave at the compact revision only the last change of each key changed there twice."""
+    """At the compact revision, keep only the last change of a key that changed more than once."""
     changes = state.changes.at(revision)
     if len(changes) < 2 or not any(map(_put_number, changes)):
         return

@@ -16,7 +16,7 @@ _STEP = Struct(">HII")
 
 
 def delta_of(target: bytes, base: bytes, bytes_max: int, match_bytes: int) -> bytes | None:
-    """Return the delta that makes `target` of `base`; None if it would exceed `bytes_max`.
+    """Return the delta that turns `base` into `target`; None if it would exceed `bytes_max`.
 
     It copies only stretches of `match_bytes` (at least 1) or more. The longer it finds none, the
     further it looks, at fewer places: unrelated bytes cost O(log bytes_max) searches.
@@ -48,7 +48,7 @@ def delta_of(target: bytes, base: bytes, bytes_max: int, match_bytes: int) -> by
 
 
 def restored(delta: bytes, base: bytes) -> bytes:
-    """Return the bytes of which `delta_of` made this delta."""
+    """Return the `target` from which `delta_of` made this delta."""
     at = 1 + delta[0] * _STEP.size
     pieces: list[bytes] = []
     for count, start, end in _STEP.iter_unpack(delta[1:at]):
@@ -66,7 +66,7 @@ def restored_size(delta: bytes) -> int:
 
 
 def _common_bytes(rest: memoryview, base: bytes, start: int) -> int:
-    """Return how many bytes `rest` and `base[start:]` begin with alike.
+    """Return the length of the common prefix of `rest` and `base[start:]`.
 
     It bisects down to a few bytes, near the beginning first, and compares those as numbers.
     """

@@ -1,4 +1,4 @@
-"""Continues the change rows of a copied store with what a watch of its source reports since.
+"""Extends the copy of another server's store by the events of a watch on that server.
 
 Rule: the result is what the source itself stores. A revision's changes keep their order, and no
 revision is missing. An etcd of these rows has the same HashKV.
@@ -78,7 +78,7 @@ class Following:
         return found
 
     def facts(self, copied: Facts, ending: Ending) -> Facts:
-        """Return the facts of the whole, given those of the copy. Alarms are not taken over.
+        """Return the copy's facts, updated to the last revision. Alarms are not taken over.
 
         A live key may name a lease that is missing: in etcd it never expires then.
         """

@@ -6,8 +6,8 @@ newest of a key that is live at the hashed revision; if no key is, all that the 
 Tombstones at the compact revision never count. None of this depends on what is freed already, so
 members agree. Source: etcd v3.7 server/storage/mvcc/{hash,key_index}.go (behaviour, not code).
 
-While a member may run the first release, all members answer that release's hash instead:
-otherwise who compares them would take a half upgraded cluster for a corrupt one.
+While a member may run release 0.1.0, all members answer that release's hash instead: otherwise a
+tool that compares them would report a half upgraded cluster as corrupt.
 
 Cost O(keys), as etcd's semantics require; each slice hashes a bounded number of changes.
 """
@@ -48,8 +48,11 @@ class HashJob:
     keys: int = HASH_SLICE_KEYS
     """How many changes the next slice hashes."""
     may_be_mixed: bool = field(default=True, kw_only=True)
-    """False if nothing points to the first release. The member table alone does not tell: that of
-    a new or restored cluster names no incarnations at first either."""
+    """False if no member is known to have run release 0.1.0.
+
+    The member table alone does not tell: that of a new or restored cluster names no incarnations at
+    first either.
+    """
     key: bytes = field(default=b"", init=False)
     """The next key of a hash that goes by key."""
     hash: int = field(default=0, init=False)
@@ -176,12 +179,12 @@ def _rows(
 
 
 def _may_run_first_release(members: Collection[Member]) -> bool:
-    """Whether a member may be of the first release: the log names incarnations once none is."""
+    """Whether a member may run release 0.1.0. Once none does, the log names incarnations."""
     return len(members) > 1 and not any(member.incarnation for member in members)
 
 
 def _first_release(state: State, job: HashJob) -> Steps[int]:
-    """Hash as the first release: by key, over the wire form, with another polynomial."""
+    """Hash as release 0.1.0: by key, over the wire form, with another polynomial."""
     while slice_keys := state.index.next_keys(job.key, job.keys):
         total = job.hash
         for each in slice_keys:

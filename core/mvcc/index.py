@@ -61,7 +61,7 @@ class KeyIndex:
             self._dead.discard(key)
 
     def order(self, created: list[bytes]) -> None:
-        """Finish `create` for keys that the caller has entered into `live`."""
+        """Add keys to the sorted index, which the caller has already entered into `live`."""
         add_each(self._keys, created)
         for key in created:
             if key in self.history:
@@ -195,7 +195,7 @@ class KeyIndex:
         return older[position - 1] if position else None
 
     def forget_replaced(self, changes: list[Version], compact_revision: int) -> list[int]:
-        """Drop what changes replaced, and those that are tombstones before the compact revision.
+        """Drop the versions that these changes replaced, and tombstones below the compact revision.
 
         Return the numbers of all that was dropped.
         """

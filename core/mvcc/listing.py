@@ -126,14 +126,14 @@ def next_slice(
 
 
 def _is_page(query: Range) -> bool:
-    """Whether only the count can take long."""
+    """Whether the limit keeps the answer short, so that only its count can take long."""
     return query.count_only or 0 < query.limit <= LISTING_SLICE_KEYS
 
 
 def _count_changes(
     state: State, listing: Listing, counts: PageCounts
 ) -> RangeParts | RangeAnswer | Failure | None:
-    """Process one slice of the changes since `revision`, to derive its count from the head's.
+    """Derive the key count at `revision` from that at the head: process one slice of changes.
 
     The head is the one when the listing began. Both are old revisions by now, so commands that are
     applied between slices do not disturb the count.

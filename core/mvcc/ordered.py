@@ -53,7 +53,7 @@ def ordered(keys: Iterable[bytes] = ()) -> OrderedKeys:
 
 
 def add_each(keys: OrderedKeys, added: list[bytes]) -> None:
-    """Add a few keys in any order, none of which is there. Unlike `add_all` it keeps positions."""
+    """Add a few new keys in any order. Unlike `add_all` it keeps the index of positions valid."""
     inner: Any = keys
     maxes, sublists, length_max = inner._maxes, inner._lists, 2 * inner._load
     if not maxes:

@@ -83,14 +83,14 @@ class State:
     live_hash: int = 0
     chain_hash: int = 0
     subs: dict[int, int] = field(factory=dict[int, int])
-    """By number: the place within its revision of each stored change that is not the first there.
+    """Change number -> etcd's sub revision, for each stored change where that is not 0.
 
     Only HashKV needs it.
     """
     raised_to: int = 0
     """The revision to which a restore last raised the store, without a change; 0 for none."""
     scrubbed_change: tuple[int, int] = field(default=(0, 0), init=False, eq=False)
-    """Revision and number of the change at which a slice ended within the compact revision."""
+    """Revision and number of the last change freed, if a slice ended in the compact revision."""
     deltas: DeltaCursor = field(factory=DeltaCursor, init=False, eq=False)
     """The progress of turning superseded versions into deltas. Differs between members."""
 

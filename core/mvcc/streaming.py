@@ -23,7 +23,7 @@ from core.mvcc.ranges import PageCounts, count_at, read
 from core.mvcc.state import State
 
 _SCAN_KEYS_MIN = 64
-"""Keys read at a time when few are missing: many dead ones may lie before those."""
+"""A chunk that lacks few keys still scans this many: deleted keys may precede the live ones."""
 
 
 @define(eq=False)

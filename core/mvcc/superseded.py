@@ -25,8 +25,10 @@ class Rule(NamedTuple):
     """Which versions become deltas, and when."""
 
     recent_changes: int = 1024
-    """The versions that this many newest changes replaced stay whole: slow watchers and paged lists
-    read them."""
+    """Versions stay whole until so many changes have followed the one that replaced them.
+
+    Slow watchers and paged lists read them.
+    """
     waiting_changes: int = 256
     """A slice begins once so many changes wait."""
     slice_changes: int = 512
@@ -187,7 +189,7 @@ def _as_delta(older: list[Version], place: int, successor: Version) -> Version |
 
 
 def _against(whole: Version, key: bytes, base: bytes) -> DeltaVersion | None:
-    """`key` is a neighbour's copy of the key, so that the history shares one."""
+    """Return a version as a delta against `base`. All versions of a key share the object `key`."""
     _, mod, create, version, lease, number, framed, size, _ = whole
     # A base may outlive its own version. The account of this one must then cover it.
     room = len(framed) * RULE.percent_max // 100 - max(0, len(base) - len(framed))

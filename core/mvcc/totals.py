@@ -16,7 +16,7 @@ class Totals(NamedTuple):
     hash_sum: int
     """Of their row hashes, modulo 2^64."""
     chain_hash: int
-    """The state's, after these changes in their order."""
+    """The state's chain hash after these changes, in their order."""
     sizes: list[int]
 
 

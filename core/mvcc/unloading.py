@@ -24,7 +24,7 @@ ROWS_MAX = 1024
 BYTES_MAX = 1 << 20
 """A chunk ends at this many rows or bytes, whichever comes first."""
 _SLICE = 8192
-_SHELF_BITS = 12
+_GROUP_BITS = 12
 """Versions are sorted in groups of 4,096 numbers: one sort of all would block for a second."""
 
 _number = attrgetter("number")
@@ -70,14 +70,14 @@ def facts_of(state: State) -> Facts:
 
 def in_order(image: Image) -> Steps[list[Version]]:
     """Return the versions of an image by number, in slices."""
-    shelves: dict[int, list[Version]] = {}
+    groups: dict[int, list[Version]] = {}
     for start in range(0, len(image.versions), _SLICE):
         for version in image.versions[start : start + _SLICE]:
-            shelves.setdefault(version.number >> _SHELF_BITS, []).append(version)
+            groups.setdefault(version.number >> _GROUP_BITS, []).append(version)
         yield
     ordered: list[Version] = []
-    for shelf in sorted(shelves):
-        ordered += sorted(shelves.pop(shelf), key=_number)
+    for group in sorted(groups):
+        ordered += sorted(groups.pop(group), key=_number)
         yield
     return ordered
 

@@ -1,8 +1,9 @@
 """What a transaction would cost at the present state: the keys it visits, the bytes it returns.
 
 A few bytes name a range of any size, and one transaction can name it thousands of times. The limits
-leave room for two passes over the store and one copy of it, so only a transaction that repeats
-itself exceeds them. Its branches are weighed apart; a nested transaction counts with both.
+leave room for two passes over the store and one copy of it, so only a transaction that reads the
+same keys repeatedly exceeds them. Each branch is weighed separately; a nested transaction counts
+with both.
 
 Cost: O(log n) for each part, and the reads themselves where there are more than two, or where they
 return so many keys that their size matters.
@@ -153,7 +154,7 @@ class _Branch:
         return sum(map(framed_size, index.versions_between(low, min(high, low + count))))
 
     def copied_bytes(self, query: Range, counts: PageCounts) -> int:
-        """Return about how many bytes a read returns, or goes through in order to sort."""
+        """Return about how many bytes a read returns, or copies in order to sort them."""
         if query.count_only:
             return 0
         first, last = self._puts_in(query)

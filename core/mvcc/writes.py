@@ -17,7 +17,7 @@ from core.mvcc.tombstones import tombstones
 from core.mvcc.totals import totals_of
 
 BULK_KEYS_MIN = 64
-"""Fewer keys are deleted one by one: after more, the sorted keys count their positions anew."""
+"""So many keys are deleted in bulk, after which the index of positions is rebuilt."""
 
 UsualPut = tuple[bytes, bytes, int, int | None]
 """Key, value, lease, and the mod revision that the key must have (0: no key; None: any).

@@ -94,7 +94,7 @@ class _UnderWay:
         self._bytes = 0
 
     def admit(self, sequence: int, size_bytes: int, room_bytes: int) -> Failure | None:
-        """Count a proposal, unless those before it leave too little of the room."""
+        """Count a proposal if it fits `room_bytes` with the others; return whether it does."""
         added = self._added
         while added and added[0][0] not in self._waiting:
             self._bytes -= added.popleft()[1]
@@ -141,11 +141,11 @@ class Admission:
         return self.writes.is_due() or self.reads.is_due()
 
     def needs_ticks(self) -> bool:
-        """Whether a queue counts ticks, so that the next one is due as soon as it may come."""
+        """Whether a queue counts ticks, so that the member must skip none."""
         return self.writes.needs_ticks() or self.reads.needs_ticks()
 
     def tick(self, now_ms: int) -> list[Reply]:
-        """Count one tick of each queue's rest; return the `refusals`."""
+        """Count one tick of each queue's pause after a long request; return the `refusals`."""
         self.writes.tick()
         self.reads.tick()
         return self.refusals(now_ms)

@@ -1,6 +1,6 @@
 """Takes the commands of clients: refuses each, postpones it, or proposes it.
 
-Commands far from every limit need no check of their own, and may come together.
+Commands that no limit can refuse need no check of their own, and are proposed as a batch.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,7 +33,7 @@ _size_bytes: Callable[[CommandReceived], int] = itemgetter(2)
 
 
 class Commands:
-    """The way of a command from its arrival to its proposal."""
+    """Handles each command from its arrival until it is proposed or refused."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class Commands:
             self._offer(token, command)
 
     def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
-        """Whether `on_command` would propose each of these at once: they may come together."""
+        """Whether `on_command` would propose each of these at once, so they may be one batch."""
         state, largest = self._node.state, max(map(_size_bytes, commands))
         return not (
             state.alarms
@@ -82,7 +82,7 @@ class Commands:
         self._proposals.add_all(tokens, commands)
 
     def recheck(self, token: object, command: Command) -> None:
-        """Refuse a command that lacked a right or space, or propose it if it has them now."""
+        """Check auth and NOSPACE again after a linearizable read; refuse or propose the command."""
         if refused := early_refusal(self._node.state, command):
             self._effects.append(Reply(token, refused))
         else:

@@ -1,4 +1,4 @@
-"""Commands that are refused without entering the log: for a missing right, or by NOSPACE.
+"""Commands that are refused without entering the log: for a missing permission, or by NOSPACE.
 
 Clients repeat them, and each would take room in the log of a disk that may be full. A member may
 lag behind a grant or a disarm, so it refuses only after a linearizable read.
@@ -11,7 +11,7 @@ from core.mvcc.state import State
 
 
 def early_refusal(state: State, command: Command) -> Failure | None:
-    """Return what applying a command to an up-to-date state would refuse it with; else None."""
+    """Return the error that applying a command to this state would give; else None."""
     return NO_SPACE if lacks_space(state, command) else refusal_of_user(state, command)
 
 

@@ -1,4 +1,4 @@
-"""Answers to queries that need one look at the state.
+"""Answers to queries that are computed at once from the state.
 
 Pure functions. `core.requests.queries` handles queries that are read in slices or need the leader.
 """

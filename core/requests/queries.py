@@ -32,7 +32,7 @@ from core.requests.read_index import PendingReads
 
 
 class Queries:
-    """The way of a query from its arrival to its answer."""
+    """Handles each query from its arrival until it is answered."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class Queries:
             self.wake_keepalives(lease_id)
 
     def answer(self, asked: QueryReceived) -> None:
-        """Answer a query that may be answered from the present state, or start to."""
+        """Answer a query from the current state, or begin to read it in slices."""
         token, query = asked
         node, admission = self._node, self._commands.admission
         state, counts = node.state, node.counts

@@ -1,7 +1,8 @@
-"""Requests to a member that cannot follow the log for now, while the other members go on.
+"""Fails the requests to a member whose disk hangs, while the other members commit without it.
 
-All that would wait for the log fails at once, with an error after which etcd's clients try another
-member. Serializable reads need no log, nor do requests that the leader answers: renewals go on.
+Every request that would wait for the log fails at once, with an error after which etcd's clients
+try another member. Serializable reads need no log, nor do requests that the leader answers:
+renewals go on.
 """
 
 from collections.abc import Callable, Mapping

@@ -8,12 +8,14 @@ from collections import deque
 from typing import NamedTuple
 
 NO_LEADER_ELECTIONS = 3
-"""Streams with `hasleader` metadata end after so many election timeouts without a leader, as in
-etcd, and as many of standing aside: kube-apiserver lists everything again when its watches end."""
+"""Election timeouts without a leader after which streams with `hasleader` end, as in etcd.
+
+A member whose disk hangs waits as long: kube-apiserver lists everything again when its watches end.
+"""
 
 
 class TimedOut(NamedTuple):
-    """The newest numbers: proposals, ReadIndex rounds, and forwarded requests (`question`)."""
+    """The numbers of the newest proposal, ReadIndex round, and forwarded request (`question`)."""
 
     sequence: int
     round: int
@@ -59,7 +61,7 @@ class RequestTimeouts:
             self._leaderless_ms = now_ms
 
     def stands_aside(self, now_ms: int, *, is_aside: bool) -> None:
-        """Record that the member begins or ceases to stand aside; it ticks often meanwhile."""
+        """Record that the member begins or ceases to fail requests because its disk hangs."""
         self._aside_ms = now_ms if is_aside else None
 
     def is_leaderless(self, now_ms: int) -> bool:
@@ -67,7 +69,7 @@ class RequestTimeouts:
         return self._has_lasted(self._leaderless_ms, now_ms)
 
     def ends_watches(self, now_ms: int) -> bool:
-        """Whether the member was without a leader, or has stood aside, for that long."""
+        """Whether watches with `hasleader` end: the leader was lost, or the disk hung, long ago."""
         return self.is_leaderless(now_ms) or self._has_lasted(self._aside_ms, now_ms)
 
     def _has_lasted(self, since_ms: int | None, now_ms: int) -> bool:

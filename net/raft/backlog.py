@@ -25,7 +25,7 @@ from net.raft.replicator import Entry
 STALL_MS = 30_000
 """A follower that makes no progress for so long loses its hold."""
 BACKLOG_BYTES_MIN = 1 << 30
-"""Lower bound of a member's limit. The limit is its quota, since a transfer grows with that."""
+"""Least value of `RaftConfig.backlog_bytes`. A member with a larger quota uses that instead."""
 
 
 class StoredLog(Protocol):
@@ -119,7 +119,7 @@ class Backlog:
         return floor
 
     def serves(self, follower: Progress) -> bool:
-        """Whether the next entry of a follower is kept for it, and on disk alone."""
+        """Whether a follower's next entry is no longer in memory, but in its backlog on disk."""
         hold = self._holds.get(follower.number)
         if hold is None or self.stored is None:
             return False
@@ -127,7 +127,7 @@ class Backlog:
         return first <= follower.next <= self.replica.log.base_index
 
     def send(self, follower: Progress) -> None:
-        """Send one message of entries to a follower that it `serves`, if the window has room."""
+        """Send a follower one message from its backlog, if the window has room."""
         assert self.stored is not None, "only a stored log serves"
         if follower.is_full:
             return
@@ -140,7 +140,7 @@ class Backlog:
         follower.compare_with_log(base_index)
 
     def beat(self, follower: Progress) -> None:
-        """Send a heartbeat to a follower that it `serves`; it follows the entries in flight."""
+        """Send a heartbeat to a follower with a backlog, at the end of the entries in flight."""
         self._append(follower, ())
 
     def _append(self, follower: Progress, entries: Sequence[Entry]) -> None:
@@ -159,7 +159,7 @@ class Backlog:
 def newest(
     base: tuple[int, int], entries: Iterable[Entry], *, applied: int, size_bytes: int
 ) -> tuple[tuple[int, int], Iterable[Entry]]:
-    """Return base and entries to start with; applied entries are dropped until all fit the size.
+    """Return the base and entries to load: the oldest applied ones are left out to fit the size.
 
     So a start does not load a backlog into memory.
     """

@@ -45,7 +45,7 @@ _OF_ELECTIONS = (PreVote, RequestVote, PreVoteResponse, RequestVoteResponse, Tim
 
 @define
 class Dispatcher:
-    """The entrance of one engine for the messages of its peers."""
+    """Receives the messages of one engine's peers."""
 
     replica: Replica
     roles: Roles
@@ -56,7 +56,7 @@ class Dispatcher:
     """Number of messages that do not decode, are too many terms ahead, or claim to be its own."""
 
     def receive(self, peer: int, data: bytes) -> None:
-        """Handle one message. No bytes raise an exception."""
+        """Handle one message. Malformed bytes are counted, and never raise an exception."""
         replica = self.replica
         try:
             message = decode(data)

@@ -106,7 +106,7 @@ class RaftEngine:
 
     @property
     def held_by_others(self) -> int:
-        """If above `durable_index`: up to where a majority without this member has the log."""
+        """Last index that a majority without this member holds, if above `durable_index`."""
         replica = self._replica
         return self._leader.held_by_followers() if replica.role is LEADER else replica.known_commit
 
@@ -141,7 +141,7 @@ class RaftEngine:
 
     @property
     def is_contradicted(self) -> bool:
-        """Whether `rival` leads without what this member has committed: another history."""
+        """Whether `rival` leads with a log that lacks entries that this member has committed."""
         return self._follower.is_contradicted
 
     @property

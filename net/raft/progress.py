@@ -40,7 +40,7 @@ class Progress:
     stamp: int = 0
     """Stamp of the newest message to it."""
     rewound_at: int = 0
-    """Newest stamp when `next` was last moved back. Rejections up to it are stale as a rule."""
+    """The newest stamp when `next` was last moved back. Rejections up to it are mostly stale."""
     rewound_after: int = 0
     """A rejection with a later stamp than this still counts if it moves `next` further back."""
     sent_ms: int = 0
@@ -56,7 +56,7 @@ class Progress:
     _starts_in_probe: bool = field(default=False, alias="must_send", repr=False, eq=False)
     _starts_in_snapshot: bool = field(default=False, alias="wants_snapshot", repr=False, eq=False)
     state: ProgressState = field(init=False)
-    """The two fields above only choose its first value, as the constructor of 0.1.1 did."""
+    """How the leader sends to it. The two arguments above only choose the first value."""
     lacks_room: bool = field(default=False, kw_only=True)
     """Whether it reported that its disk has no room: it stores nothing new, and cannot lead."""
     snapshot_ms: int = 0
@@ -160,7 +160,7 @@ class Progress:
         self.snapshot_ms = min(self.snapshot_ms, now_ms + SNAPSHOT_AGAIN_MS)
 
     def record_log_end(self, upto: int) -> None:
-        """Note up to where its log matches, or may match.
+        """Note the index in a response of the follower: its log matches up to there, or may.
 
         If that reaches the last snapshot sent, it has installed that one. If the log was cut past
         it meanwhile, the next snapshot may be sent at once.

@@ -84,7 +84,7 @@ class Replica:
     hard_state: HardState
     applied: int
     commit: int
-    """Up to where entries were given out: committed, and durable here unless the disk is full."""
+    """The last index handed to the driver to apply. It is durable here unless the disk is full."""
     leader: int = 0
     """The leader of the current term, as far as this member follows one or leads; 0 for none."""
     now_ms: int = 0
@@ -161,7 +161,7 @@ class Replica:
         return gated
 
     def _gated_by_term(self) -> list[tuple[int, bytes, int]]:
-        """As `gated`, before the term is durable. No message waits for a term that was refused."""
+        """As `gated`, before the term is durable. If its write failed, most messages are lost."""
         gated: list[tuple[int, bytes, int]] = []
         settled = min(self.commit, self.log.durable)
         for peer, data, index in self.out.messages:

@@ -111,7 +111,7 @@ class DiskState(Enum):
     LEFT_BEHIND = "left behind"
     """A write has waited for an election timeout, and the other members commit without it."""
     RECOVERING = "recovering"
-    """It was left behind within the last election timeout."""
+    """It was `LEFT_BEHIND` within the last election timeout."""
 
     @property
     def stands_aside(self) -> bool:
@@ -315,7 +315,7 @@ class Replicator(Protocol):
 
     @property
     def held_by_others(self) -> int:
-        """If above `durable_index`: up to where a majority without this member has the log."""
+        """Last index that a majority without this member holds, if above `durable_index`."""
         ...
 
     @property

@@ -63,11 +63,11 @@ class Room:
 
     @property
     def is_limited(self) -> bool:
-        """Whether the disk is full or left behind, so that a follower must ask `takes`."""
+        """Whether the disk is full or hangs, so that a follower must check `takes` first."""
         return self.space is HELD_IN_MEMORY or self.disk is _LEFT_BEHIND
 
     def lose(self, now_ms: int, held_bytes: int) -> None:
-        """Note that the disk refused entries of this size, or will."""
+        """Note that the disk is full, with entries of this size that are in memory alone."""
         if not self.is_held:
             self._commit, self._moved_ms = 0, now_ms
         self.space = check_transition(SPACE_TRANSITIONS, self.space, HELD_IN_MEMORY)

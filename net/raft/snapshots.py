@@ -27,7 +27,7 @@ class Snapshots:
     _dropped_to: int = field(alias="dropped_to")
     """Index up to which the journal was told to drop entries."""
     _stored_to: int = field(default=0, init=False)
-    """Index up to which it could be, if it kept no backlog for a follower."""
+    """Index up to which the journal could drop entries, if it kept no backlog for a follower."""
 
     def taken(self, index: int) -> None:
         """Cut the log, as the store has all up to `index` durably.
@@ -75,7 +75,7 @@ class Snapshots:
         self.timer.wait(replica.now_ms)
 
     def installed(self, given: SnapshotInstalled) -> None:
-        """Go on behind a snapshot that is durable now, with its configuration."""
+        """Finish an install: the snapshot is durable, and its configuration applies."""
         replica = self.replica
         replica.installing = 0
         replica.membership.restart(given.members)

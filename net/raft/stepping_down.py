@@ -1,4 +1,4 @@
-"""A leader whose disk is left behind gives up its leadership, if that helps.
+"""A leader whose disk hangs steps down, once it has seen that its followers' disks still write.
 
 It applies only what is durable on its own disk, so it answers no read and renews no lease. But the
 followers' disks may have stopped a moment after its own, as on a shared volume, and then no

@@ -22,7 +22,7 @@ _PROMISE_NOTHING = (ForwardedProposal, ReadIndexProbeResponse, NeedSnapshot, Rea
 
 
 def without_promise(data: bytes, *, settled: int) -> bytes | None:
-    """Return a message in a form that needs no durable term; None if it has none.
+    """Return a message in a form that stays true if the term is lost; None if there is none.
 
     `settled`: the index up to which the log is both committed and durable here.
     """

@@ -60,7 +60,7 @@ class Follower:
     refused: int = 0
     """Number of messages that contradict what is committed."""
     is_contradicted: bool = False
-    """Whether `rival` has led for long without what this member has committed."""
+    """Whether `rival` has led for long with a log that lacks entries committed here."""
     rival: int = field(default=0, kw_only=True)
     """The member that last contradicted this one, or led in a term that has another leader."""
     _contradiction: tuple[int, int, int] | None = None
@@ -151,7 +151,8 @@ class Follower:
     ) -> None:
         """Replace the log from the first of `fresh` on, and take over the leader's commit index.
 
-        That moves no further than `matched`, up to where both logs are then equal.
+        The commit index moves no further than `matched`, the last index at which both logs are
+        equal.
         """
         replica, log = self.replica, self.replica.log
         if fresh and fresh[0].index <= log.last_index:
@@ -307,7 +308,7 @@ class Follower:
         self._appended.clear()
 
     def link_changed(self, peer: int, *, is_up: bool) -> None:
-        """Handle a link that was opened or lost. Without its leader's link it campaigns soon."""
+        """Handle a link that was opened or lost. Losing the leader's hastens an election."""
         replica = self.replica
         (self.linked.add if is_up else self.linked.discard)(peer)
         self.forget_rival(peer)

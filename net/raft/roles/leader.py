@@ -417,7 +417,7 @@ class Leader:
 
     @property
     def may_reuse_indexes(self) -> bool:
-        """Whether it may lead on after `withdraw`: its term has begun, and it sent no entries."""
+        """Whether it may go on leading after `withdraw`: no other member can have those entries."""
         replica = self.replica
         has_begun = replica.role is LEADER and replica.log.last_term == replica.term
         has_sent = any(follower.stamp for follower in self.progress.values())
