@@ -7,7 +7,7 @@
                                       <---- VERDICT on that; open if both accept
     open if both accept
 
-Each claim that is judged was read after the judge had spoken on this connection, so it is fresh
+Each end judges a claim that the other read after it had received this end's HELLO, so it is fresh
 (INV-EVIDENCE-FRESH). With a release up to 0.1.1 the greeting ends after the two HELLOs. Either end
 may send REFUSE in place of its frame.
 
@@ -54,7 +54,7 @@ class Host(Protocol):
     ) -> Verdict | tuple[Refusal, str]:
         """Return the verdict on the directory in `connection.theirs`, or another reason to refuse.
 
-        `theirs`: the other end's verdict; None if it is yet to come, and another call with it.
+        `theirs`: the other end's verdict. None if that has not arrived; a second call then has it.
         """
         ...
 
@@ -87,7 +87,7 @@ class Traffic:
 
 @define(eq=False)
 class PeerConnection:
-    """One connection; see the module.
+    """One connection between two members.
 
     `mine`: the greeting that this end sends first, if it dialled.
     """
@@ -254,7 +254,7 @@ class PeerConnection:
         elif channel == say.PING:
             self._put(framed(say.PONG, body))
         elif channel == say.PONG:
-            self._ponged(body)
+            self._take_pong(body)
         elif channel == say.REFUSE:
             self._refused(body)
         else:
@@ -335,7 +335,7 @@ class PeerConnection:
             self._put(framed(say.PING, self._pinged_us.to_bytes(8, "big")))
         self.next_deadline_ms = now_ms + PING_MS
 
-    def _ponged(self, body: bytes) -> None:
+    def _take_pong(self, body: bytes) -> None:
         sent_us, self._pinged_us = self._pinged_us, 0
         if sent_us and body == sent_us.to_bytes(8, "big"):
             self.host.measured(self, self.clock_us() - sent_us)

@@ -53,7 +53,7 @@ from net.peers.limits import ASK_MS, STRANGER_GONE_MS, STRANGERS_MAX
 from net.raft.replicator import Withhold
 
 _SELF = 0
-"""In place of a member id: the doubt that this member has found by itself."""
+"""The key of a doubt that this member found by itself; other doubts have a peer's id as key."""
 _CALM = (Posture(Conduct.SERVES, Naming.NAMED), Posture(Conduct.SERVES, Naming.UNNAMED))
 
 
@@ -63,7 +63,7 @@ class Incarnation:
 
     number: int
     lives: Sequence[int]
-    """The numbers of its starts, as in `core.cluster.incarnations.Claim`."""
+    """The ids of its starts, as in `core.cluster.incarnations.Claim`."""
     lineage: int = 0
     """Its lineage at the start. A snapshot brings another: `Greeter.lineage`."""
     founding_index: int = 0
@@ -71,7 +71,7 @@ class Incarnation:
     began_alone: bool = False
     """Whether this directory founded a cluster of one."""
     successor: int = field(default=0, kw_only=True)
-    """As in `Claim`; 0 stands for the number of the newest start."""
+    """The incarnation of a directory that would replace this one; 0: the id of the newest start."""
 
 
 class Challenge(NamedTuple):
@@ -87,7 +87,7 @@ class Challenge(NamedTuple):
 
 
 class Departure(NamedTuple):
-    """How this member must restart, in which cluster, and which member told it so."""
+    """How this member must restart, in which cluster, and whose greeting showed that."""
 
     step: Step
     cluster_id: int
@@ -102,7 +102,7 @@ def _nothing(_contacts: Sequence[Contact]) -> None:
 
 @define(eq=False)
 class Greeter:
-    """Makes one member's claims, checks those of others, and keeps its conduct."""
+    """Reports one member's data directory, checks those of others, and tracks its own `Conduct`."""
 
     member_id: int
     incarnation: Incarnation
@@ -119,11 +119,11 @@ class Greeter:
     """Reads the lineage of the store in use."""
     consent: Consent | None = field(default=None, kw_only=True)
     posture: Posture = field(default=Posture(), init=False)
-    """As of the last `review`."""
+    """What this member may do with its data directory, as of the last `review`."""
     disputes: dict[int, Dispute] = field(factory=dict[int, Dispute], init=False)
     departure: Departure | None = field(default=None, init=False)
     restart_contacts: Sequence[Contact] | None = field(default=None, init=False)
-    """The members that it knows, once it must restart as `departure` says."""
+    """Set once this member must restart (`departure`): the members that it knows."""
     _doubts: dict[int, Doubt] = field(factory=dict[int, Doubt], init=False)
     _silent_since_ms: dict[int, int] = field(factory=dict[int, int], init=False)
     """For each member with a doubt or a dispute: about the time of its last greeting."""
@@ -173,7 +173,7 @@ class Greeter:
 
     @property
     def conduct(self) -> Conduct:
-        """As of the last `review`."""
+        """Which tasks this member performs, as of the last `review`."""
         return self.posture.conduct
 
     @property
@@ -213,7 +213,7 @@ class Greeter:
     # A greeting.
 
     def challenge(self, peer: int) -> Challenge:
-        """Return what to compare a member's next claim with; call it before speaking to it."""
+        """Return the facts to compare a peer's next claim with. Call it before sending a HELLO."""
         engine = self.driver.engine
         return Challenge(
             engine.match_of(peer),
@@ -361,7 +361,7 @@ class Greeter:
             self.acquaintances.keep_landmarks(self._landmarks)
 
     def forgotten(self, contacts: Sequence[Contact]) -> None:
-        """Report that this member must restart as `departure` says; `contacts`: whom it knows."""
+        """Report that this member must restart (`departure`), with the members that it knows."""
         if self.restart_contacts is None:
             self.restart_contacts = contacts
             self.when_forgotten(contacts)

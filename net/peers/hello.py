@@ -1,4 +1,4 @@
-"""The greeting between members: who, to whom, of which cluster; and the refusal.
+"""The greeting between members: sender, receiver, cluster and data directory; and its refusal.
 
 Encoded by hand. Decoding returns what was encoded or raises FrameError. Both ends send HELLO, the
 dialling one first, and then a VERDICT on the other's data directory (`net.peers.connection`). An
@@ -207,7 +207,7 @@ def _with_state(claim: Claim, data: bytes) -> tuple[Claim, bool]:
 
 
 def _decode_claim(data: bytes) -> tuple[Claim | None, tuple[str, ...], bytes]:
-    """Return what a greeting says of a data directory, and the fields behind it."""
+    """Return a greeting's claim about its data directory, and the fields that follow it."""
     if not data.startswith(_CLAIM_MARK):
         return None, (), b""
     try:

@@ -50,7 +50,7 @@ class Record(NamedTuple):
     landmarks: Sequence[Landmark] = ()
     """Landmarks of this member's log that the journal may have dropped."""
     admitted_at: int = 0
-    """Index of the entry that named this directory in place of another, while it was empty."""
+    """Index of the entry by which this directory, then empty, replaced another."""
 
 
 class KnownMembers:
@@ -150,7 +150,7 @@ class KnownMembers:
 
 
 def _with(known: Mapping[int, T], member: int, value: T, count_max: int) -> Mapping[int, T]:
-    """Return a mapping with this value. The oldest entries go: ids are never used again."""
+    """Return a mapping with this value. It drops the oldest keys: ids are never used again."""
     if known.get(member) == value:
         return known
     items = [each for each in known.items() if each[0] != member]

@@ -38,9 +38,9 @@ dialled by then (`YIELD_MS`, `RETRY_MS_MAX`)."""
 STEADY_MS: Final = 5_000
 """A connection that lasted this long resets the backoff."""
 YIELD_MS: Final = 1_000
-"""How long the member that should be dialled waits before it dials itself."""
+"""How long the member with the lower id waits to be dialled before it dials the other."""
 FIRST_MS: Final = 100
-"""The same wait at a start: most pairs then begin with one connection, not with two."""
+"""As `YIELD_MS`, but at a start: most pairs then begin with one connection, not with two."""
 FAREWELL_MS: Final = 1_000
 """How long a removed member keeps its connection, to learn of its removal from the log."""
 ROSTER_MS: Final = 100
@@ -77,8 +77,7 @@ the usual one."""
 NO_ROOM_AGAIN_MS: Final = 30_000
 """Delay before the store is copied again, after a copy has filled the disk."""
 STRANGER_LOG_MS: Final = 5_000
-"""Interval of the log line about refused connections, which counts the others: any peer can cause
-them."""
+"""Refused connections are logged once in this interval, with their count: any peer causes them."""
 LOST_QUORUM_LOG_MS: Final = 30_000
 """Interval of the warning that a member waits for a leader to accept it."""
 MISSING_MS: Final = 60_000
@@ -86,4 +85,4 @@ MISSING_MS: Final = 60_000
 LINK_LINES_MAX: Final = 10
 """Most log lines in a row about the changes of one link."""
 LINK_LINE_MS: Final = 5_000
-"""After that, one more line is allowed at this interval."""
+"""Beyond `LINK_LINES_MAX`, one more line is allowed at this interval."""

@@ -59,7 +59,7 @@ from net.transport.application import Codec
 from net.transport.boundary import vital
 from net.transport.listen import PeerInfo
 
-_ALREADY = "there is a connection already"
+_DUPLICATE = "there is a connection already"
 """The reason for closing the second connection of a pair, which is not logged."""
 
 
@@ -141,8 +141,7 @@ class _Peer:
     connection: PeerConnection | None = None
     opened_ms: int = 0
     leaves_ms: int = 0
-    """Time at which the link of a removed member is closed, so that it can learn of its removal; 0
-    for a member."""
+    """When a removed member's link is closed; until then it can learn of its removal. Else 0."""
     logged_error: str = ""
     """The last failure that was logged; the same one is not logged again."""
     lines: int = LINK_LINES_MAX
@@ -187,7 +186,7 @@ class Mesh:
     _challenges: dict[PeerConnection, Challenge] = field(
         factory=dict[PeerConnection, Challenge], init=False
     )
-    """For each connection that is not open yet: what this member knew before it spoke there."""
+    """For each connection that is not open yet: what this member knew before its HELLO."""
     _now_ms: int = field(default=0, init=False)
     _roster_due_ms: int = field(default=0, init=False)
     _is_closed: bool = field(default=False, init=False)
@@ -278,7 +277,7 @@ class Mesh:
             if not connection.is_dialled:
                 self._challenges[connection] = greeter.challenge(hello.sender)
             if not hello.exchanges_verdicts:
-                refused = self._older_release(greeter, connection, hello)
+                refused = self._judge_older_release(greeter, connection, hello)
         elif refused is None:
             refused = self._non_member_refusal(hello)
         refused = refused or self._duplicate_refusal(connection, hello)
@@ -425,7 +424,7 @@ class Mesh:
             return False
         return greeter.is_alone and claim.standing >= Standing.UNNAMED
 
-    def _older_release(
+    def _judge_older_release(
         self, greeter: Greeter, connection: PeerConnection, hello: Hello
     ) -> tuple[Refusal, str] | None:
         """Judge the one greeting that a release up to 0.1.1 sends. It may be late."""
@@ -452,14 +451,14 @@ class Mesh:
     def _duplicate_refusal(
         self, connection: PeerConnection, hello: Hello
     ) -> tuple[Refusal, str] | None:
-        """Refuse the second connection of a pair if the first one has the right dialler."""
+        """Refuse the second connection of a pair if the higher id dialled the first one."""
         peer = self._peers.get(hello.sender)
         current = peer.connection if peer is not None else None
         if current is None or current.theirs is None or current.theirs.life != hello.life:
             return None
         dials_first = self._dials_first(hello.sender)
         if current.is_dialled == dials_first and connection.is_dialled != dials_first:
-            return Refusal.CONNECTED, _ALREADY
+            return Refusal.CONNECTED, _DUPLICATE
         return None
 
     def _dials_first(self, member: int) -> bool:
@@ -639,7 +638,7 @@ class Mesh:
     def _failed(self, connection: PeerConnection) -> None:
         """Handle a connection that ended before it was accepted: log it, and dial again."""
         if connection.mine is None:
-            if connection.reason not in (_ALREADY, NOT_NOW):
+            if connection.reason not in (_DUPLICATE, NOT_NOW):
                 self._log_refused(connection, connection.reason)
             return
         member = connection.mine.target

@@ -34,7 +34,7 @@ from net.transport.listen import PeerInfo
 
 @define(eq=False)
 class MemberPeers:
-    """The other members, from start to stop. The `give` of its `snapshots` must be its own."""
+    """The other members, from start to stop. Its `snapshots` must pass their inputs to `give`."""
 
     links: Links
     metrics: Metrics
@@ -72,7 +72,7 @@ class MemberPeers:
             due_ms = links_ms
         self._due_ms = due_ms
         if self.snapshots.driver.engine.refused_frames != self.metrics.peer_frames_refused_total:
-            self._tell_refused()
+            self._log_refused_messages()
         taken = self._inputs[:]
         self._inputs.clear()
         return taken
@@ -145,7 +145,7 @@ class MemberPeers:
             return
         self._inputs.append(PeerMessage(peer, channel, body))
 
-    def _tell_refused(self) -> None:
+    def _log_refused_messages(self) -> None:
         """Log that the engine rejected messages; if they show another history, greet anew."""
         engine = self.snapshots.driver.engine
         refused = engine.refused_frames

@@ -165,7 +165,7 @@ class Snapshots:
                 self._say(peer, Stop(sending.outgoing.offer.stream))
                 self._sent(peer, well=False)
             elif sending.due_ms <= now_ms:
-                self._read_on(peer, sending)
+                self._read_next(peer, sending)
             elif due is None or sending.due_ms < due:
                 due = sending.due_ms
         kept = self._kept
@@ -239,10 +239,10 @@ class Snapshots:
             self._kept = None
             self._free(kept)  # It is too old, and its room may be enough for the next attempt.
         else:
-            self._tell_no_room(needed_bytes=needed_bytes, free_bytes=free_bytes)
+            self._log_no_room(needed_bytes=needed_bytes, free_bytes=free_bytes)
         return False
 
-    def _tell_no_room(self, **fields: object) -> None:
+    def _log_no_room(self, **fields: object) -> None:
         self.log.warn_every(
             NO_ROOM_AGAIN_MS,
             "cannot send a snapshot to a member that lags: this disk has no room for a copy of the "
@@ -264,7 +264,7 @@ class Snapshots:
         return Kept(copy, Sealing(file, checks=self.stager.vfs is None))
 
     def _run_in_jobs(self, kind: str, slices: int, work: IncrementalJob[T], then: Then) -> None:
-        """Run `slices` slices a job, so that other jobs run in between.
+        """Run work as jobs of `slices` slices each, so that other jobs run in between.
 
         `then` gets the result, or the error of a full disk.
         """
@@ -283,7 +283,7 @@ class Snapshots:
         if isinstance(result, DiskFull):
             # The number of free bytes knows nothing of quotas.
             self._copy_at_ms = self._now_ms + NO_ROOM_AGAIN_MS
-            self._tell_no_room(error=result)
+            self._log_no_room(error=result)
         if isinstance(result, DiskFull | StoreClosed | StoreDamaged):
             for peer in waiting:
                 self.give(SnapshotGone(peer, False))
@@ -328,9 +328,9 @@ class Snapshots:
                 sending.outgoing.accepted(offset)
             case SnapshotWritten(_, offset):
                 sending.outgoing.taken(offset)
-        self._read_on(peer, sending)
+        self._read_next(peer, sending)
 
-    def _read_on(self, peer: int, sending: _Sending) -> None:
+    def _read_next(self, peer: int, sending: _Sending) -> None:
         if sending.due_ms > self._now_ms:
             return
         wanted = sending.outgoing.wanted()
@@ -349,7 +349,7 @@ class Snapshots:
             assert isinstance(result, bytes), "INV-JOB-RESULT"
             for chunk in sending.outgoing.read(result):
                 self._say(peer, chunk)
-            self._read_on(peer, sending)
+            self._read_next(peer, sending)
 
         self.jobs.append((Job("read", lambda: reading.read(offset, size)), read))
 
@@ -452,7 +452,7 @@ class Snapshots:
         """Stop receiving, once a write under way has ended. A transfer to that member goes on."""
         receiving.peer = 0
         if not receiving.is_writing:
-            self._break_off(receiving)
+            self._suspend(receiving)
 
     def _write(self, receiving: _Receiving) -> None:
         batch = receiving.incoming.batch()
@@ -468,7 +468,7 @@ class Snapshots:
                 return
             taken = receiving.incoming.wrote(offset + len(data))
             if not receiving.peer:
-                self._break_off(receiving)
+                self._suspend(receiving)
             elif receiving.incoming.is_whole:
                 self._stage(receiving)
             else:
@@ -477,7 +477,7 @@ class Snapshots:
 
         self.jobs.append((Job("receive", lambda: receiving.part.write(offset, data)), written))
 
-    def _break_off(self, receiving: _Receiving) -> None:
+    def _suspend(self, receiving: _Receiving) -> None:
         """Handle the loss of the link: keep what was received, for another transfer."""
         self._received(receiving, well=False)
         self.maintenance.is_receiving = False

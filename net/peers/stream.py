@@ -70,7 +70,7 @@ class SnapshotWritten(NamedTuple):
 
 
 class End(NamedTuple):
-    """The receiver has the snapshot durably (`well`), or refuses it."""
+    """The end of a transfer. `well`: the receiver has the snapshot durably; else it refuses it."""
 
     stream: int
     well: bool
