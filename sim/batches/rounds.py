@@ -57,6 +57,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "transfers": Part(3, 90, ("net/peers/s", "net/store/installing", "net/store/seal")),
     "dials": Part(0.2, 10, ("net/peers/dial",)),
     "greetings": Part(1.5, 25, (*_GREETING, "core/cluster/removal")),
+    "joins": Part(0.5, 60, ("server/trust/service", "server/trust/tokens", "server/management/t")),
+    "backups": Part(0.5, 110, tuple(f"server/backups/{name}" for name in ("schedule", "claim"))),
 }
 
 

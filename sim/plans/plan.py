@@ -21,7 +21,7 @@ EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections", "copies")
 FUZZERS: Final = (
     "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
     "compactor", "follower", "alone", "journal", "store", "peers", "maintenance", "transfers",
-    "dials", "greetings",
+    "dials", "greetings", "joins", "backups",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"

@@ -11,11 +11,13 @@ from core.auth.tokens import Tokens
 from core.cluster.peer_status import PeerStatus
 from core.cluster.removal import RemovalReports
 from core.events import inputs
+from core.management.commands import Edit
 from core.model.incremental import Steps
 from core.model.records import Version
 from core.mvcc import loading
 from core.mvcc.autocompaction import KeepNewest, KeepPeriod
 from core.mvcc.index import KeyIndex
+from core.mvcc.state import State
 from core.node import Node
 from core.requests.leader_requests import ForwardedRequests
 from core.requests.long_reads import LongReads
@@ -31,6 +33,8 @@ from net.raft.log import RaftLog
 from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
 from net.raft.roles.votes import Votes
 from net.store import files
+from server.backups.claim import Claim
+from server.trust import tokens
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue, Planter, script
 
@@ -305,4 +309,29 @@ def one_report_of_a_removal_is_believed() -> Generator[None]:
         return True
 
     with swapped(RemovalReports, "are_believed", credulous):
+        yield
+
+
+@_found_by("joins", seed=6, budget=40)
+def revocations_are_not_stored() -> Generator[None]:
+    """`trine token revoke` succeeds, and the token stays open."""
+    revocation = tokens.revocation
+
+    def idle(state: State, name: str, now_s: int) -> list[Edit]:
+        return [edit._replace(now=edit.was) for edit in revocation(state, name, now_s)]
+
+    with swapped(tokens, "revocation", idle):
+        yield
+
+
+@_found_by("backups", seed=0, budget=15)
+def claims_of_others_are_ignored() -> Generator[None]:
+    """A member takes the claim for a backup at once, while its holder still renews it."""
+    is_available = Claim.is_available
+
+    def impatient(claim: Claim) -> bool:
+        is_available(claim)
+        return True
+
+    with swapped(Claim, "is_available", impatient):
         yield

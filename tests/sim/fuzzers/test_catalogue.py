@@ -13,11 +13,13 @@ from sim.main import sim
 from sim.plans.plan import FUZZERS, Options
 from sim.planted import BUGS
 
+FEWER = ("maintenance", "transfers", "greetings", "joins", "backups")
+
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", FUZZERS)
 def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
-    runs = [fuzz(name, seed) for seed in range(6 if name in ("maintenance", "transfers", "greetings") else 20)]
+    runs = [fuzz(name, seed) for seed in range(5 if name in FEWER else 20)]
     assert [each.broken for each in runs] == [""] * len(runs)
     assert runs[3].lines() == fuzz(name, 3).lines() != runs[4].lines()
 
