@@ -75,6 +75,10 @@ class ElectionTimer:
         self.pre_vote_term = term
         self._supporters.clear()
 
+    def end_pre_vote(self) -> None:
+        """End the PreVote round: grants that are still on their way count for nothing."""
+        self.pre_vote_term = 0
+
     def grant_pre_vote(self, member: int, term: int) -> None:
         """Count a PreVote that was granted; one of an earlier round is ignored."""
         if term == self.pre_vote_term:

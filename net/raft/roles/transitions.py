@@ -37,6 +37,7 @@ class Roles:
             self.follower.forget_leader()
         if term > replica.term:
             replica.set_term_and_vote(term, vote=0)
+            self.timer.end_pre_vote()
         self._enter(FOLLOWER, leader=leader)
         self.follower.begin()
         if was_leader:
