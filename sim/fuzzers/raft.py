@@ -1,10 +1,12 @@
 """Raft: engines keep its rules and act in time, however long messages and syncs wait.
 
-Votes arrive terms later, disks fill amid truncations, and members change during elections. All
-checks of `sim.fuzzers.raft_checks` apply. When the faults end, all members apply the same log, and
-every proposal and read has had an outcome.
+Votes arrive terms later, disks fill amid truncations, and members change during elections. In
+one run of three, open links also lose, double and reorder messages. All checks of
+`sim.fuzzers.raft_checks` apply. When the faults end, all members apply the same log, and every
+proposal and read has had an outcome.
 """
 
+from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import combinations, count
@@ -14,12 +16,14 @@ from net.raft import messages, progress, replicator as raft
 from net.raft.delegation import Make
 from net.raft.election import Chance
 from net.raft.replica import RaftConfig
-from net.raft.replicator import Change, ChangeKind, RaftInput, RaftOutput
+from net.raft.replicator import Change, ChangeKind, DiskState, RaftInput, RaftOutput
 from sim.environment.swapping import swapped
 from sim.fuzzers.fuzzer import Actions, Fuzzer, Setting, same
-from sim.fuzzers.raft_checks import RaftChecks
+from sim.fuzzers.raft_checks import RaftChecks, is_pack
 from sim.fuzzers.raft_cluster import RaftCluster, founded
 from sim.fuzzers.raft_conduct import MESSAGE_BYTES, TIMING, after_change
+from sim.fuzzers.raft_forgeries import check_forgeries
+from sim.fuzzers.raft_member import RaftMember, Snapshot
 
 _SETTLE_ROUNDS: Final = 500
 
@@ -34,17 +38,26 @@ class RaftFuzzer(Fuzzer):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         self.cleanup.enter_context(swapped(progress, "WINDOW_BYTES", self.pick(100, 8 << 20)))
+        self.cleanup.enter_context(swapped(progress, "WINDOW_MESSAGES", self.pick(2, 64, 64)))
         size = self.pick(1, 1, 2, 3, 3, 3, 3, 4, 5)
         self._ids, self._tokens = range(1, size + 2), count(1)
         self._kept, self._message_bytes = self.pick(0, 3), self.pick(1, MESSAGE_BYTES)
+        self._kept_bytes, self._keeps_backlog = self.pick(150, 64 << 20), self.odds(0.5)
+        self._holds: dict[int, dict[int, int]] = {}
+        """For each leader: the index of the last snapshot that it asked for, by receiver."""
         self._refusable = ("append", "hard_state") if self.odds(0.3) else ("append",)
         disks = founded(size, spares=1, earlier=[b""] * (size == 1 and self.odds(0.7)))
-        self._checks = RaftChecks(disks)
+        self._checks = RaftChecks(disks, is_own=type(self).MAKE is None)
         self._cluster = RaftCluster(
-            disks, self._settings, self._trace, checks=self._checks, make=type(self).MAKE
-        )
+            disks, self._settings, self._trace, checks=self._checks, make=type(self).MAKE,
+            keeps_backlog=self._keeps_backlog,
+        )  # fmt: skip
         self._stalled: dict[tuple[int, int], int] = {}
         """Until when a link carries nothing. That of a member to itself is its disk."""
+        self._disorder = self.pick(0, 0, self.pick(0.03, 0.2))
+        """The odds that a link loses, delays or doubles a message when it delivers."""
+        self._late: list[tuple[int, deque[bytes | Snapshot], bytes]] = []
+        """Delayed messages: when each goes on, and its link."""
         for number in self._ids:
             self._cluster.start(number)
         self._connect()
@@ -55,19 +68,24 @@ class RaftFuzzer(Fuzzer):
             self._transfer: 2, self._stall: 4, self._isolate: 2.5, self._disconnect: 1,
             self._connect: 5, self._crash: 1, self._fill_disk: 2, self._free_disks: 2,
             self._cut_log: self.pick(0, 4, 4), self._garble: 0.5,
+            self._delay_disk: self.pick(0, 0, 4), self._withhold: self.pick(0, 0, 1),
         }  # fmt: skip
 
     def finish(self) -> None:
         self.note("the faults end")
         self._stalled.clear()
+        self._disorder = 0
         self._free_disks()
         self._connect()
+        for number in self._ids:
+            self._cluster.step(number, DiskState.KEEPS_UP)
+            self._cluster.step(number, raft.Withhold(is_withheld=False))
         for _ in range(_SETTLE_ROUNDS):
             self._cluster.wait(TIMING.heartbeat_ms)
             for _ in range(6):
                 self._flow()
             if not self._unsettled():
-                self._contradict()
+                check_forgeries(self._cluster, self._checks.checker.engines)
                 return
         raise AssertionError(f"without faults: {self._unsettled()}")
 
@@ -83,26 +101,19 @@ class RaftFuzzer(Fuzzer):
                 return f"member {number} reports no outcome of {sorted(life.open)}"
         return ""
 
-    def _contradict(self) -> None:
-        """A quorum that lost committed entries gets none replaced, and the member reports it."""
-        cluster = self._cluster
-        engine, index = self._checks.checker.engines[cluster.leader], len(cluster.log)
-        term = engine.role.term + 1
-        data = messages.encode(messages.AppendEntries(term, index, term, index, 1, ()))
-        for elections in range(4):
-            assert not engine.is_contradicted, "it gives up its log early"
-            engine.step(cluster.now_ms + elections * TIMING.election_ms, [raft.Receive(9, data)])
-        assert engine.is_contradicted or engine.role.term >= term, "it ignores another history"
-
     def _settings(self, number: int) -> tuple[RaftConfig, Chance]:
-        config = RaftConfig(number, TIMING, self._kept, message_bytes=self._message_bytes)
-        return config, self.chance
+        limits = self._kept, self._kept_bytes, self._message_bytes
+        return RaftConfig(number, TIMING, *limits, is_pack=is_pack), self.chance
 
     def _trace(self, number: int, inputs: Sequence[RaftInput], out: RaftOutput) -> None:
         heard = [(e.peer, messages.decode(e.data)) for e in inputs if type(e) is raft.Receive]
         self.note(self._cluster.now_ms, "member", number, *(heard or inputs))
         sent = [(peer, messages.decode(data)) for peer, data, _ in out.send]
         self.note("->", out.role or "", *out.persist, *sent, *out.resolved, *out.send_snapshot)
+        if out.role or type(inputs[0]) is raft.PersistRefused:
+            self._holds[number] = {}
+        if self._keeps_backlog and out.send_snapshot:
+            self._holds[number].update(out.send_snapshot)
 
     def _any_member(self) -> int:
         return self._cluster.leader if self.odds(0.4) else self.pick(*self._ids)
@@ -116,24 +127,32 @@ class RaftFuzzer(Fuzzer):
             if waiting and self._moves(number, number):
                 cluster.sync(number, self.pick(1, waiting, waiting))
         for (sender, number), queue in cluster.links.items():
+            if queue and self._disorder and self.odds(self._disorder):
+                self._disturb((sender, number), queue)
             if queue and self._moves(sender, number):
                 arriving = self.pick(1, len(queue), len(queue))
                 cluster.deliver(sender, number, arriving, together=self.odds(0.6))
+        self._release_late()
 
     def _moves(self, sender: int, number: int) -> bool:
         return self._stalled.get((sender, number), 0) <= self._cluster.now_ms and self.odds(0.9)
 
     def _wait(self) -> None:
-        self._cluster.wait(self.pick(50, 100, 100))
+        self._cluster.wait(self.pick(self.pick(1, 2, 5, 50), 50, 100, 100, 100))
 
     # Requests.
 
     def _propose(self) -> None:
         number, token = self._any_member(), next(self._tokens)
-        self._cluster.step(number, raft.Propose(token, b"%d" % token + b" " * self.pick(0, 100)))
+        life, payload = self._checks.lives[number], b"%d" % token + b" " * self.pick(0, 100)
+        if self.odds(0.05) and not (life.role.is_leader or life.conduct.transfer):
+            payload = b"!" + payload
+        self._cluster.step(number, raft.Propose(token, payload))
 
     def _read(self) -> None:
-        self._cluster.step(self._any_member(), raft.ReadIndex(next(self._tokens)))
+        number = self._any_member()
+        for _ in range(self.pick(1, 1, 2)):
+            self._cluster.step(number, raft.ReadIndex(next(self._tokens)))
 
     def _transfer(self) -> None:
         transfer = raft.Transfer(next(self._tokens), self.pick(*self._ids))
@@ -142,6 +161,8 @@ class RaftFuzzer(Fuzzer):
     def _change(self) -> None:
         life, target = self._checks.lives[number := self._cluster.leader], self.pick(*self._ids)
         member, engine = life.member, life.member.engine
+        if self.odds(0.2):
+            self._cluster.disconnect(number, self.pick(*self._ids))
         growing = ChangeKind.PROMOTE if target in engine.members else ChangeKind.ADD_LEARNER
         change = Change(self.pick(growing, self.pick(*ChangeKind)), target)
         after = after_change(engine.members, change)
@@ -149,17 +170,41 @@ class RaftFuzzer(Fuzzer):
             return  # The core gives a vote only to a member that has the log.
         is_quiet = member.applied == member.written.last_index and not life.conduct.is_held
         is_free = engine.role.is_leader and is_quiet and not life.conduct.transfer
-        is_safe = target != number and {number, *life.conduct.linked} >= engine.members.keys()
+        voters = [each for each, votes in (after or {}).items() if votes]
+        loses_voter = engine.members.get(target) and target not in voters
+        reached = [each for each in voters if each == number or each in life.conduct.linked]
+        is_allowed = after is not None and (not loses_voter or 2 * len(reached) > len(voters))
+        is_allowed &= target != number or change.kind is ChangeKind.REMOVE
         token = next(self._tokens)
         out = self._cluster.step(number, raft.ChangeMember(token, b"%d" % token, change))
-        if after is None or (is_free and is_safe):
-            same("it is refused", (token, True) in out.resolved, after is None)
+        if is_free or not is_allowed:
+            same("it is refused", (token, True) in out.resolved, not is_allowed)
 
     def _cut_log(self) -> None:
         member = self._cluster.members[self._any_member()]
-        due = max(member.written.base_index, member.applied - self._kept)
-        if self._cluster.checkpoint(member.number) and not member.refuses:
-            assert member.written.base_index == due, f"its log must begin at {due}"
+        number, log, stored = member.number, member.written, member.disk.store.at
+        before, due = log.base_index, self._due_base(member)
+        if not self._cluster.checkpoint(number) or member.refuses:
+            return
+        holds, match_of = self._holds.get(number, {}), member.engine.match_of
+        if all(match_of(peer) >= member.applied for peer in holds):
+            assert log.base_index >= due, f"its log must begin at {due}"
+        # A start, or a write that a full disk refused, may have cut it as far as the last store.
+        assert log.base_index <= max(due, stored), f"its log must begin at {due}"
+        for peer, index in holds.items():
+            in_transfer = self._cluster.links.get((number, peer), ())
+            if any(type(each) is Snapshot for each in in_transfer) and match_of(peer) < before:
+                assert log.base_index <= max(before, index), f"it drops what {peer} needs next"
+
+    def _due_base(self, member: RaftMember) -> int:
+        """Return where a checkpoint cuts a log that keeps no backlog."""
+        log, size_bytes = member.written, 0
+        due = max(log.base_index, member.applied - self._kept)
+        for entry in reversed(log.entries):
+            size_bytes += len(entry.payload)
+            if size_bytes > self._kept_bytes:
+                return max(due, min(entry.index, member.applied))
+        return due
 
     # Faults.
 
@@ -174,6 +219,46 @@ class RaftFuzzer(Fuzzer):
             if self.odds(0.8):
                 self._stalled[number, peer] = until_ms + self.pick(0, 500)
         del self._stalled[number, number]
+
+    def _disturb(self, ends: tuple[int, int], queue: deque[bytes | Snapshot]) -> None:
+        """Lose a message of an open link, or deliver it or a copy of it behind later ones."""
+        at = self.chance.randrange(len(queue))
+        if not isinstance(data := queue[at], bytes):
+            return
+        message, fate = messages.decode(data), self.pick("loses", "delays", "doubles")
+        self.note("link", ends, fate, message)
+        if fate == "doubles":
+            self._checks.doubled(message)
+        else:
+            del queue[at]
+        if fate == "loses":
+            self._checks.lost(message)
+        else:
+            self._late.append((self._cluster.now_ms + self.pick(0, 100, 1_000), queue, data))
+
+    def _release_late(self) -> None:
+        """Put delayed messages back on their link. One that has closed delivers none."""
+        late, self._late = self._late, []
+        for due_ms, queue, data in late:
+            if due_ms <= self._cluster.now_ms:
+                queue.append(data)
+            else:
+                self._late.append((due_ms, queue, data))
+
+    def _withhold(self) -> None:
+        self._cluster.step(self._any_member(), raft.Withhold(self.odds(0.3)))
+
+    def _delay_disk(self) -> None:
+        """A disk hangs for a few ticks, and the driver reports that at each of them."""
+        cluster, number = self._cluster, self._any_member()
+        self._stalled[number, number] = cluster.now_ms + self.pick(0, 100, 400)
+        state = self.pick(DiskState.LEFT_BEHIND, self.pick(*DiskState))
+        for _ in range(self.pick(1, 5)):
+            cluster.step(number, state)
+            self._flow()
+            self._flow()
+        if self.odds(0.8):
+            cluster.step(number, DiskState.KEEPS_UP)
 
     def _connect(self) -> None:
         for one, other in combinations(self._ids, 2):

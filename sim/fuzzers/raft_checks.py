@@ -1,7 +1,8 @@
 """All checks of the engines in a `RaftCluster`, after each of their steps.
 
-They are the rules of `sim.consensus` and `sim.audit`, those of `sim.fuzzers.raft_conduct`, and
-these: a request has one outcome, a proposal is applied at one index, and a refused one at none.
+They are the rules of `sim.consensus` and `sim.audit`; those of `raft_conduct`, `raft_elections`
+and `raft_replication` in this package; and these: a request has one outcome, a proposal is applied
+at one index, and a refused one at none.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,11 +19,17 @@ from sim.audit.quorums import QuorumRules
 from sim.consensus.raft_checker import RaftChecker, Watched
 from sim.environment.world import World
 from sim.fuzzers.fuzzer import broken, same
-from sim.fuzzers.raft_conduct import TIMING, Conduct
+from sim.fuzzers.raft_conduct import TIMING, Conduct, Stepped
+from sim.fuzzers.raft_elections import ElectionRules
 from sim.fuzzers.raft_member import RaftDisk, RaftMember
+from sim.fuzzers.raft_replication import ReplicationRules
 
 _PROMISES: Final = (
     messages.AppendEntriesResponse, messages.RequestVote, messages.RequestVoteResponse,
+)  # fmt: skip
+_OF_REQUESTS: Final = (
+    messages.ForwardedProposal, messages.ForwardedProposalResponse, messages.ReadIndexRequest,
+    messages.ReadIndexResponse,
 )  # fmt: skip
 
 
@@ -34,15 +41,25 @@ class Life:
     conduct: Conduct
     disk_rules: DiskRules
     quorums: QuorumRules
+    elections: ElectionRules
+    replication: ReplicationRules
+    role: raft.Role
+    members: raft.Configuration
+    """Role and configuration after the last step."""
     open: set[int] = field(factory=set[int])
     """The tokens of proposals and reads without an outcome."""
     is_new: bool = True
 
 
 class RaftChecks:
-    """The checks of one cluster. All proposals must differ in token and in payload."""
+    """The checks of one cluster. All proposals must differ in token and in payload.
 
-    def __init__(self, disks: Mapping[int, RaftDisk]) -> None:
+    `is_own`: the engines make their own decisions, not a library.
+    """
+
+    def __init__(self, disks: Mapping[int, RaftDisk], *, is_own: bool = False) -> None:
+        self._is_own = is_own
+        self._doubled: set[int] = set()
         self.checker = RaftChecker(World(0), lambda at, entry: disks[at].holds(entry), _ignore)
         self.lives: dict[int, Life] = {}
         self._disks = disks
@@ -61,7 +78,11 @@ class RaftChecks:
             bounds = disk.bounds()
             rules.follow(before.disk_rules, bounds.hard_state, bounds.last_index)
         quorums = QuorumRules(number, engine, self.checker.entries, broken)
-        self.lives[number] = Life(member, Conduct(member, now_ms), rules, quorums)
+        conduct = Conduct(member, now_ms)
+        self.lives[number] = Life(
+            member, conduct, rules, quorums, ElectionRules(member, conduct, is_own=self._is_own),
+            ReplicationRules(member, conduct, is_own=self._is_own), engine.role, engine.members,
+        )  # fmt: skip
         return member
 
     def stepped(
@@ -75,7 +96,13 @@ class RaftChecks:
         given = inputs[0]
         if type(given) is raft.ChangeMember and (given.token, True) not in out.resolved:
             life.conduct.changed(given.change, member.written.last_index + 1)
+            life.replication.changed(given.change, now_ms)
+        is_due = member.due_ms is not None and 0 < member.due_ms <= now_ms
+        step = Stepped(now_ms, inputs, out, heard, sent, life.role, life.members, is_due)
+        life.role, life.members = engine.role, engine.members
+        life.elections.check(step)
         life.conduct.step(now_ms, inputs, out, heard, sent)
+        life.replication.check(step)
         life.disk_rules.step(out)
         same("refused messages", engine.refused_frames, 0)
         life.quorums.step(inputs, out)
@@ -96,6 +123,21 @@ class RaftChecks:
             elif isinstance(message, _PROMISES):
                 life.disk_rules.sent(peer, message)
 
+    def lost(self, message: messages.Message) -> None:
+        """Note a message that an open link lost. Only the core's timeout ends its request."""
+        if isinstance(message, _OF_REQUESTS):
+            for life in self.lives.values():
+                life.open.discard(message.token)
+
+    def doubled(self, message: messages.Message) -> None:
+        """Note a message that arrives twice.
+
+        A leader may refuse one copy of a proposal and append the other: it cannot tell that copy
+        from the driver's retry. TCP doubles nothing.
+        """
+        if isinstance(message, messages.ForwardedProposal):
+            self._doubled.add(message.token)
+
     def carried_out(self, number: int, inputs: Sequence[RaftInput], out: RaftOutput) -> None:
         """Check a member whose disk has taken all writes of a step."""
         if out.persist or out.apply or type(inputs[0]) is raft.SnapshotInstalled:
@@ -114,11 +156,18 @@ class RaftChecks:
         self._refused.update(token for token, is_refused in out.resolved if is_refused)
         for entry in out.apply:
             if pack := pack_of(entry.payload):
+                assert is_pack(pack), "it applies a forwarded proposal that is not a pack"
                 token = self._tokens[pack]
                 same(f"index of {token}", self._applied.setdefault(token, entry.index), entry.index)
                 life.open.discard(token)
         if out.apply or out.resolved:
-            same("refused, and applied", sorted(self._refused & self._applied.keys()), [])
+            both = (self._refused & self._applied.keys()) - self._doubled
+            same("refused, and applied", sorted(both), [])
+
+
+def is_pack(payload: bytes) -> bool:
+    """Whether a leader may append a forwarded proposal."""
+    return not payload.startswith(b"!")
 
 
 def _ignore(_: Change) -> None:

@@ -16,7 +16,7 @@ from net.raft.replicator import Change, ChangeKind, Entry, RaftInput, RaftOutput
 from sim.fuzzers.raft_checks import RaftChecks
 from sim.fuzzers.raft_conduct import snapshot_of
 from sim.fuzzers.raft_member import RaftDisk, RaftMember, Snapshot
-from sim.tier_1.models import LogImage
+from sim.tier_1.models import JournalModel, LogImage
 
 Observer = Callable[[int, Sequence[RaftInput], RaftOutput], None]
 """Called with member, inputs and output of each step, before the output is checked."""
@@ -44,6 +44,7 @@ class RaftCluster:
         *,
         checks: RaftChecks | None,
         make: Make | None = None,
+        keeps_backlog: bool = False,
     ) -> None:
         self.disks = disks
         self.now_ms = 1_000
@@ -54,6 +55,7 @@ class RaftCluster:
         self.log: list[Entry] = []
         """The entries that any member has applied."""
         self._settings, self._observe, self._checks, self._make = settings, observe, checks, make
+        self._keeps_backlog = keeps_backlog
 
     @property
     def leader(self) -> int:
@@ -66,8 +68,9 @@ class RaftCluster:
         disk, (config, chance) = self.disks[number], self._settings(number)
         base, entries = (disk.log.base_index, disk.log.base_term), disk.log.entries
         engine = RaftEngine(
-            config, disk.bounds(), base=base, entries=entries, chance=chance, make=self._make
-        )
+            config, disk.bounds(), base=base, entries=entries, chance=chance, make=self._make,
+            stored=JournalModel(disk.log) if self._keeps_backlog else None,
+        )  # fmt: skip
         if self._checks is None:
             self.members[number] = RaftMember(number, disk, engine)
         else:

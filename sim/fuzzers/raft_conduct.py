@@ -9,8 +9,8 @@
 A cluster that breaks these rules still gives right answers, but late or at many times the cost.
 """
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
 
 from attrs import define
 
@@ -28,6 +28,31 @@ MESSAGE_BYTES: Final = 120
 _NEVER_MS: Final = -(1 << 30)
 _CAMPAIGNS: Final = (wire.PreVote, wire.RequestVote)
 _Sent = Sequence[tuple[int, Message]]
+
+
+class Stepped(NamedTuple):
+    """One step of an engine, with its messages decoded."""
+
+    now_ms: int
+    inputs: Sequence[RaftInput]
+    out: RaftOutput
+    heard: _Sent
+    sent: _Sent
+    role: raft.Role
+    """The role before the step."""
+    members: Configuration
+    """The configuration before the step."""
+    is_due: bool
+    """Whether the engine's last deadline has come."""
+
+    def receivers(self, kind: type | tuple[type, ...]) -> set[int]:
+        """Return the peers that are sent a message of a kind."""
+        return {peer for peer, message in self.sent if isinstance(message, kind)}
+
+    def is_majority(self, supporters: Collection[int]) -> bool:
+        """Whether these members include a majority of the voters before the step."""
+        votes = sum(self.members.get(each, False) for each in supporters)
+        return 2 * votes > sum(self.members.values())
 
 
 def after_change(members: Configuration, change: raft.Change) -> Configuration | None:
@@ -61,6 +86,7 @@ class _Follower:
     may_probe: bool = True
     heard_ms: int = _NEVER_MS
     unanswered_bytes: int = 0
+    unanswered: int = 0
     snapshot: tuple[int, int] = (_NEVER_MS, 0)
     removed_at: int = 0
 
@@ -84,6 +110,8 @@ class Conduct:
         self._followers: dict[int, _Follower] = {}
         self._may_campaign = True
         self._led_term = 0
+        self._starts_cut = bool(member.applied)
+        """Whether its start may have left applied entries out of memory."""
         self._is_alone = self._was_held = False
 
     def step(
@@ -139,9 +167,17 @@ class Conduct:
         same("replacements", {each: engine.replaced_at(each) for each in replaced}, replaced)
         self._may_campaign = any(each.get(member.number) for each in (before, members))
 
-    def _may_be_silent(self) -> bool:
+    def may_be_silent(self, now_ms: int) -> bool:
         """Whether its disk may have refused its term, without which it sends nothing."""
-        return self._now_ms - self._refused_ms <= TERM_RETRY_MS
+        return now_ms - self._refused_ms <= TERM_RETRY_MS
+
+    def hears_leader(self, now_ms: int) -> bool:
+        """Whether it has heard a leader within an election timeout, on a link that is open."""
+        return now_ms - self._heard_ms < TIMING.election_ms
+
+    def sent_index(self, peer: int) -> int:
+        """Return the last index that was sent to a peer; 0 after a rejection, or on a new link."""
+        return self._follower(peer).sent_index
 
     def _follower(self, peer: int) -> _Follower:
         return self._followers.get(peer) or self._followers.setdefault(peer, _Follower())
@@ -168,7 +204,7 @@ class Conduct:
                 self._heard_ms = self._patient_ms = self._moved_ms = self._now_ms
         elif isinstance(message, wire.AppendEntriesResponse | wire.NeedSnapshot):
             follower = self._follower(peer)
-            follower.unanswered_bytes = 0
+            follower.unanswered_bytes = follower.unanswered = 0
             if isinstance(message, wire.NeedSnapshot):
                 self._unfounded.add(peer)
             if getattr(message, "rejected", True):
@@ -186,13 +222,13 @@ class Conduct:
             grants = (wire.PreVoteResponse, wire.RequestVoteResponse) * self.is_held
             assert not any(isinstance(each, grants) for each in answers), "it votes without room"
         elif isinstance(asked, wire.PreVote):
-            is_free = not role.is_leader and self._now_ms - self._heard_ms >= TIMING.election_ms
+            is_free = not role.is_leader and not self.hears_leader(self._now_ms)
             own = log.term_at(log.last_index) or 0, log.last_index
             due: list[type] = [wire.HigherTerm] * (asked.term <= role.term)
             if not due and is_free and (asked.last_term, asked.last_index) >= own:
                 due = [wire.PreVoteResponse]
             found = [type(e) for e in answers if type(e) in (wire.HigherTerm, wire.PreVoteResponse)]
-            if not self._may_be_silent():
+            if not self.may_be_silent(self._now_ms):
                 same("answer to a PreVote", found, due)
         elif isinstance(asked, wire.AppendEntries):
             for each in answers:
@@ -219,7 +255,8 @@ class Conduct:
         asked = {each.token for _, each in sent if isinstance(each, wire.ReadIndexRequest)}
         if isinstance(given, raft.LinkUp | raft.LinkDown) and given.peer == self._role.leader:
             if given.peer in self.linked:
-                assert asked >= self._reads or self._may_be_silent(), "it does not repeat its reads"
+                is_silent = self.may_be_silent(self._now_ms)
+                assert asked >= self._reads or is_silent, "it does not repeat its reads"
             elif not out.role:
                 soon_ms = self._now_ms + TIMING.election_ms // 2
                 assert (out.next_deadline_ms or 0) <= soon_ms, "it waits for a leader that is gone"
@@ -245,7 +282,7 @@ class Conduct:
             assert not (self.is_held and isinstance(message, _CAMPAIGNS)), "a full disk campaigns"
 
     def _check_transfer(self, out: RaftOutput, sent: _Sent) -> None:
-        if any(type(message) is wire.TimeoutNow for _, message in sent):
+        if self._engine.role.is_leader and any(type(e) is wire.TimeoutNow for _, e in sent):
             assert self._now_ms - self._urged_ms >= TIMING.heartbeat_ms, "it repeats TimeoutNow"
             self._urged_ms = self._now_ms
         if self.transfer is not None and self.transfer[0].token in dict(out.transferred):
@@ -258,7 +295,7 @@ class Conduct:
             assert is_open > is_late, "the end of a transfer is not reported"
             target, last = self.transfer[0].target, self._member.written.last_index
             is_ready = target in self.linked and self._engine.match_of(target) == last
-            if is_ready and not (out.persist or self.is_held or self._may_be_silent()):
+            if is_ready and not (out.persist or self.is_held or self.may_be_silent(self._now_ms)):
                 assert self._urged_ms >= self.transfer[1], "it sends no TimeoutNow"
 
     def _check_leader(self, out: RaftOutput, sent: _Sent) -> None:
@@ -272,7 +309,7 @@ class Conduct:
         for peer, index in out.send_snapshot:
             follower = self._follower(peer)
             assert now_ms - follower.snapshot[0] >= 1_000, "it repeats a snapshot"
-            assert is_cut or peer in self._unfounded, "a snapshot of what its log has"
+            assert is_cut or self._starts_cut or peer in self._unfounded, "a needless snapshot"
             follower.snapshot = now_ms, index
         for peer in self.linked:
             follower = self._follower(peer)
@@ -290,13 +327,15 @@ class Conduct:
     def _check_append(self, follower: _Follower, message: wire.AppendEntries) -> None:
         now_ms = self._now_ms
         if now_ms - follower.heard_ms >= 5 * TIMING.heartbeat_ms:
-            follower.unanswered_bytes = 0
+            follower.unanswered_bytes = follower.unanswered = 0
         if message.entries:
             assert follower.unanswered_bytes < progress.WINDOW_BYTES, "it overruns the window"
+            assert follower.unanswered < progress.WINDOW_MESSAGES, "it overruns the window"
             assert message.previous >= follower.sent_index, "it sends an entry again"
             size = sum(len(each.payload) for each in message.entries)
             assert size <= MESSAGE_BYTES or len(message.entries) == 1, "a message is too long"
             follower.unanswered_bytes += size
+            follower.unanswered += 1
             follower.sent_index = message.entries[-1].index
         elif not follower.may_probe and message.commit == follower.commit:
             assert now_ms - follower.sent_ms >= TIMING.heartbeat_ms, "a message without news"

@@ -22,6 +22,7 @@ from sim.planted.liveness import LIVENESS
 from sim.planted.native import NATIVE
 from sim.planted.parts import PARTS
 from sim.planted.permitting import PERMITTING
+from sim.planted.raft_rules import RAFT_RULES
 from sim.planted.reading import READING
 from sim.planted.replicating import REPLICATING
 from sim.planted.responses import RESPONSES
@@ -35,7 +36,7 @@ _GROUPS: Final = (
     READING, WRITING, NATIVE,
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
-    PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING,
+    PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES,
 )  # fmt: skip
 
 _TWICE: Final = (

@@ -41,9 +41,11 @@ from sim.planted.bug import Catalogue, Planter, script
 PARTS = Catalogue()
 
 
-def _found_by(fuzzer: str, *, seed: int = 1, budget: int = 3) -> Callable[[Planter], Planter]:
+def found_by(
+    fuzzer: str, catalogue: Catalogue = PARTS, *, seed: int = 1, budget: int = 3
+) -> Callable[[Planter], Planter]:
     """Add a bug whose plans have a fuzzer, and a cluster that does next to nothing."""
-    return PARTS.bug(
+    return catalogue.bug(
         "fuzzer",
         budget=budget,
         klass=f"fuzzer/{fuzzer}",
@@ -59,7 +61,7 @@ def _nothing(*_: object) -> Sequence[object]:
     return ()
 
 
-@_found_by("raft", seed=0)
+@found_by("raft", seed=0)
 def full_disks_campaign() -> Generator[None]:
     """A member whose disk is full asks for votes."""
     may_campaign = Votes.may_campaign
@@ -71,7 +73,7 @@ def full_disks_campaign() -> Generator[None]:
         yield
 
 
-@_found_by("follower")
+@found_by("follower")
 def repeated_entries_truncate_the_log() -> Generator[None]:
     """A follower takes entries that it already has for a conflict."""
 
@@ -82,7 +84,7 @@ def repeated_entries_truncate_the_log() -> Generator[None]:
         yield
 
 
-@_found_by("alone")
+@found_by("alone")
 def single_members_keep_their_journal() -> Generator[None]:
     """A single member never drops the entries that its store has."""
     step = RaftEngine.step
@@ -94,21 +96,21 @@ def single_members_keep_their_journal() -> Generator[None]:
         yield
 
 
-@_found_by("keys", seed=0)
+@found_by("keys", seed=0)
 def abandoned_reads_go_on() -> Generator[None]:
     """A range stream is read to its end after its client has left."""
     with swapped(LongReads, "abandoned", _nothing):
         yield
 
 
-@_found_by("watches", seed=0)
+@found_by("watches", seed=0)
 def progress_requests_are_ignored() -> Generator[None]:
     """A request for a progress notification gets no answer."""
     with swapped(WatchHub, "request_progress", _nothing):
         yield
 
 
-@_found_by("requests")
+@found_by("requests")
 def snapshots_keep_answers_waiting() -> Generator[None]:
     """A follower that gets its client's member change in a snapshot does not answer."""
     on_installed = Node.on_installed
@@ -121,7 +123,7 @@ def snapshots_keep_answers_waiting() -> Generator[None]:
         yield
 
 
-@_found_by("leases", seed=5, budget=6)
+@found_by("leases", seed=5, budget=6)
 def lost_expiries_release_other_leases() -> Generator[None]:
     """When an expiry is lost, leases whose own expiry is still open can be renewed."""
     on_lost = Node.on_lost
@@ -135,7 +137,7 @@ def lost_expiries_release_other_leases() -> Generator[None]:
         yield
 
 
-@_found_by("members", seed=2)
+@found_by("members", seed=2)
 def new_links_count_as_healthy() -> Generator[None]:
     """The strict reconfiguration check counts a member that connected a moment ago."""
 
@@ -146,49 +148,49 @@ def new_links_count_as_healthy() -> Generator[None]:
         yield
 
 
-@_found_by("users", seed=2)
+@found_by("users", seed=2)
 def tokens_outlive_auth() -> Generator[None]:
     """Tokens stay valid when auth is disabled and enabled again."""
     with swapped(Tokens, "clear", _nothing):
         yield
 
 
-@_found_by("tables")
+@found_by("tables")
 def removed_members_stay_trusted() -> Generator[None]:
     """The trust store keeps the keys of members that the cluster does not have."""
     with swapped(management, "is_of_stranger", _nothing):
         yield
 
 
-@_found_by("hashes", seed=0)
+@found_by("hashes", seed=0)
 def snapshots_keep_old_hashes() -> Generator[None]:
     """A member that has installed a snapshot is still judged by its earlier state."""
     with swapped(Agreement, "restarted", _nothing):
         yield
 
 
-@_found_by("compactor")
+@found_by("compactor")
 def compactions_are_repeated() -> Generator[None]:
     """Automatic compaction never learns that it has succeeded."""
     with swapped(KeepPeriod, "compacted", _nothing), swapped(KeepNewest, "compacted", _nothing):
         yield
 
 
-@_found_by("journal")
+@found_by("journal")
 def starts_trust_the_page_cache() -> Generator[None]:
     """A start accepts the journal's unsynced records, and does not write them again."""
     with swapped(recovery, "unsynced_stretches", _nothing):
         yield
 
 
-@_found_by("store")
+@found_by("store")
 def names_of_copies_are_not_synced() -> Generator[None]:
     """A backup or defragmented store is reported before its name is durable."""
     with swapped(files, "sync_parent", _nothing):
         yield
 
 
-@_found_by("store")
+@found_by("store")
 def starts_forget_deleted_keys() -> Generator[None]:
     """After a start, a list at an old revision lacks the keys that were deleted since."""
     scan_at, fill = KeyIndex.scan_at, KeyIndex.fill
@@ -212,7 +214,7 @@ def starts_forget_deleted_keys() -> Generator[None]:
         yield
 
 
-@_found_by("store")
+@found_by("store")
 def starts_leave_compacted_rows() -> Generator[None]:
     """A start does not delete the rows that an interrupted compaction has left."""
     finish = loading._Loader.finish
@@ -225,21 +227,21 @@ def starts_leave_compacted_rows() -> Generator[None]:
         yield
 
 
-@_found_by("maintenance")
+@found_by("maintenance")
 def deleted_copies_stay_open() -> Generator[None]:
     """Sent snapshots and replaced stores are deleted but never closed, so they keep their space."""
     with swapped(maintenance, "close_in_pieces", _nothing):
         yield
 
 
-@_found_by("maintenance", seed=4, budget=6)
+@found_by("maintenance", seed=4, budget=6)
 def rotations_skip_the_journal() -> Generator[None]:
     """A key rotation leaves the journal's segments under the old key."""
     with swapped(Journal, "rotate", _nothing):
         yield
 
 
-@_found_by("peers", seed=2)
+@found_by("peers", seed=2)
 def replaced_connections_are_not_reported() -> Generator[None]:
     """A newer connection takes a link over, and the member does not hear that messages are lost."""
     opened = Mesh.opened
@@ -255,7 +257,7 @@ def replaced_connections_are_not_reported() -> Generator[None]:
         yield
 
 
-@_found_by("transfers", seed=5, budget=10)
+@found_by("transfers", seed=5, budget=10)
 def interrupted_transfers_start_again() -> Generator[None]:
     """A snapshot whose link broke is received again from its first byte."""
 
@@ -266,7 +268,7 @@ def interrupted_transfers_start_again() -> Generator[None]:
         yield
 
 
-@_found_by("transfers", seed=3, budget=15)
+@found_by("transfers", seed=3, budget=15)
 def received_parts_are_kept() -> Generator[None]:
     """The part of a snapshot that is never continued stays on the disk until the next start."""
     tick = Snapshots.tick
@@ -280,7 +282,7 @@ def received_parts_are_kept() -> Generator[None]:
         yield
 
 
-@_found_by("transfers", seed=6, budget=20)
+@found_by("transfers", seed=6, budget=20)
 def stops_end_both_directions() -> Generator[None]:
     """A member whose sender gives up also drops its own transfer to it, and does not tell it."""
     arrived = Snapshots.arrived
@@ -294,14 +296,14 @@ def stops_end_both_directions() -> Generator[None]:
         yield
 
 
-@_found_by("dials")
+@found_by("dials")
 def plaintext_leaves_the_machine() -> Generator[None]:
     """A member dials another machine without TLS, although no flag allows it."""
     with swapped(dial, "is_loopback", bool):
         yield
 
 
-@_found_by("greetings", budget=6)
+@found_by("greetings", budget=6)
 def one_report_of_a_removal_is_believed() -> Generator[None]:
     """A member shuts down as soon as one other end says that it was removed."""
 
