@@ -314,7 +314,7 @@ def one_report_of_a_removal_is_believed() -> Generator[None]:
         yield
 
 
-@_found_by("joins", seed=6, budget=40)
+@found_by("joins", seed=6, budget=40)
 def revocations_are_not_stored() -> Generator[None]:
     """`trine token revoke` succeeds, and the token stays open."""
     revocation = tokens.revocation
@@ -326,7 +326,7 @@ def revocations_are_not_stored() -> Generator[None]:
         yield
 
 
-@_found_by("backups", seed=0, budget=15)
+@found_by("backups", seed=0, budget=15)
 def claims_of_others_are_ignored() -> Generator[None]:
     """A member takes the claim for a backup at once, while its holder still renews it."""
     is_available = Claim.is_available
