@@ -1,14 +1,20 @@
-"""Restores a backup for a new cluster, and starts and stops a member on it, twice."""
+"""Starts a member of a new cluster on a restored backup, or on the store that a move writes."""
 
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import closing, suppress
+from functools import partial
 
 from core.management.tables import Setting
+from core.mvcc.following import Ending, Reported
+from core.mvcc.loading import Facts
 from core.mvcc.state import State
-from net.backup.snapshot import restore
+from net.backup.followed import Followed
+from net.backup.opening import open_source
+from net.backup.snapshot import meta_of, restore, write_store
 from net.event_loop.founding import to_pack
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
-from net.store.batch import Identity
+from net.store.batch import ChangeRow, Identity
 from server.process.identity import cluster_id
 from server.process.recover import Directory, Opened, open_member
 from server.process.refusals import RefusedToStartError
@@ -63,6 +69,44 @@ def start_restored(fuzzer: Fuzzer, disk: SimDisk, where: Directory, due: State) 
         start()
         raise AssertionError("INV-LOG-COVERS-STATE: it starts without its journal")
     same("open files", list(disk.open_files.values()), [])
+
+
+def start_moved(fuzzer: Fuzzer, where: Directory, rows: Sequence[ChangeRow], due: State) -> None:
+    """Require that the file "copy", continued as `trine move` does, gives a member with `due`.
+
+    `rows` are those of the source at its end. A watch reports them from some revision on.
+    """
+    copy = open_source("copy", where.disk, vfs=where.vfs)
+    identity = Identity(cluster_id([1]), 1)
+
+    def later(copied: Facts) -> Iterator[Sequence[Reported]]:
+        first = copied.revision + fuzzer.pick(1, -2)  # The watch begins before the copy.
+        fuzzer.note("a move copies revision", copied.revision, "and watches from", first)
+        for revision in range(first, due.revision + 1):
+            yield [
+                Reported(key, main, create, version, lease, None if is_gone else value)
+                for _, main, _, key, create, version, _, lease, is_gone, value in rows
+                if main == revision
+            ]
+
+    ending = Ending({at: lease.ttl_s for at, lease in due.leases.items()})
+    where.disk.make_directory(where.data)
+    with closing(Followed(copy, later, lambda: ending)) as source:
+        facts = partial(meta_of, source, identity, to_pack(founders(1)))
+        write_store(source, where.disk, where.data, facts, vfs=where.vfs)
+    with collecting_nothing():
+        opened = open_member(where, CONFIG, Metrics(), SILENT, identity=identity)
+    with closing(opened):
+        state = opened.driver.node.state
+        same("moved", (state.revision, _keys(state)), (due.revision, _keys(due)))
+        same("moved leases", _leases(state), _leases(due))
+        moved = [row for some in opened.driver.store.rows() for row in some]
+        same("moved history", _history(moved, due), _history(rows, due))
+
+
+def _history(rows: Sequence[ChangeRow], state: State) -> list[tuple[object, ...]]:
+    """Return the changes since the compaction, without the numbers of rows."""
+    return [(*row[1:6], *row[7:]) for row in rows if row[1] > state.compact_revision]
 
 
 def _leases(state: State) -> dict[int, tuple[int, set[bytes]]]:

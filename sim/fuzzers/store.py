@@ -3,7 +3,8 @@
 That index is at least the last one that was reported as durable. A start loads every table and
 every old version as `sim.fuzzers.store_model` has it, and then replays the rest of the log.
 Defragmented copies and backups are whole and durable when they are reported. `trine check` finds no
-fault in any of them, and damage is refused. At the end a member starts from a restored backup.
+fault in any of them, and damage is refused. At the end a member starts from a restored backup, and
+sometimes from a move.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,6 +23,7 @@ from core.model import codec, operations as ops
 from core.model.codec import ProposalId, Proposed
 from core.model.incremental import IncrementalJob
 from core.node import Node
+from net.backup.saving import save_in_process
 from net.event_loop.store_buffer import Pace, StoreBuffer
 from net.pb import rpc_pb2 as pb
 from net.store import pages, seal
@@ -38,7 +40,7 @@ from sim.fuzzers.commands import Commands, Drawn, cleared
 from sim.fuzzers.core_fuzzer import CONFIG, only
 from sim.fuzzers.disk_fuzzer import DiskFuzzer
 from sim.fuzzers.fuzzer import Action, Actions, Setting, same
-from sim.fuzzers.restored import start_restored
+from sim.fuzzers.restored import start_moved, start_restored
 from sim.fuzzers.store_model import LogModel
 
 _DATA: Final = "/member"
@@ -104,6 +106,8 @@ class StoreFuzzer(DiskFuzzer):
             self._append(*[Drawn(ops.Put(b"last"), pb.PutRequest(key=b"last"))] * 2)
             self._model.compare(self._node.state)
             self._flush()
+            if self.odds(0.3):
+                self._move()
             self._check()
             self._back_up()
             with closing(self._store.disk.open(_BACKUP)) as file:
@@ -268,6 +272,19 @@ class StoreFuzzer(DiskFuzzer):
         same("open files", list(self.disk.open_files.values()), before)
         same("a backup", (backup.index, backup.sha256), (store.applied[0], sent[-32:]))
         assert _BACKUP not in self.disk.volatile_paths(), "a backup is not durable"
+
+    def _move(self) -> None:
+        """Copy the store in etcd's format, go on writing, and start a member on both."""
+        store = self._store
+        IncrementalJob(save_in_process(store, store.disk, _BACKUP)).whole()
+        with closing(store.disk.open(_BACKUP)) as file:
+            disk = SimDisk(self.chance).holding({"copy": file.read(0, file.size_bytes())})
+        for _ in range(3):
+            self._write()
+        self._append(*[Drawn(ops.Put(b"moved"), pb.PutRequest(key=b"moved"))] * 2)
+        self._flush()
+        rows = [row for some in store.rows() for row in some]
+        start_moved(self, self._directory(disk), rows, self._node.state)
 
     def _check(self) -> None:
         with self._store.querying() as database:

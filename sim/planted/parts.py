@@ -3,7 +3,7 @@
 # Planted bugs use internals of the product.
 # pyright: reportPrivateUsage=false
 
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
 from core.apply import management
 from core.apply.agreement import Agreement
@@ -16,7 +16,9 @@ from core.model.incremental import Steps
 from core.model.records import Version
 from core.mvcc import loading
 from core.mvcc.autocompaction import KeepNewest, KeepPeriod
+from core.mvcc.following import Following, Reported
 from core.mvcc.index import KeyIndex
+from core.mvcc.loading import Row
 from core.mvcc.state import State
 from core.node import Node
 from core.requests.leader_requests import ForwardedRequests
@@ -336,4 +338,20 @@ def claims_of_others_are_ignored() -> Generator[None]:
         return True
 
     with swapped(Claim, "is_available", impatient):
+        yield
+
+
+@_found_by("store", budget=20)
+def moves_drop_deletions() -> Generator[None]:
+    """A key that is deleted while `trine move` follows its source is there again afterwards."""
+    rows = Following.rows
+
+    def sparing(following: Following, changes: Iterable[Reported]) -> list[Row]:
+        kept = (
+            each._replace(create=each.mod, version=1, value=b"") if each.value is None else each
+            for each in changes
+        )
+        return rows(following, kept)
+
+    with swapped(Following, "rows", sparing):
         yield
