@@ -341,7 +341,7 @@ def claims_of_others_are_ignored() -> Generator[None]:
         yield
 
 
-@_found_by("store", budget=20)
+@found_by("store", budget=20)
 def moves_drop_deletions() -> Generator[None]:
     """A key that is deleted while `trine move` follows its source is there again afterwards."""
     rows = Following.rows
