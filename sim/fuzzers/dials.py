@@ -103,7 +103,7 @@ class DialsFuzzer(Fuzzer):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        self._has_tls, self._is_plain_allowed = self.odds(0.7), self.odds(0.3)
+        self._has_tls, self._is_plain_allowed = self.odds(0.85), self.odds(0.3)
         self._are_files_readable, self._is_closed = True, False
         self._fars: dict[object, _Far] = {}
         self._sockets: list[_Socket] = []
@@ -130,19 +130,22 @@ class DialsFuzzer(Fuzzer):
         self.note("TLS:", self._has_tls, "plaintext to other machines:", self._is_plain_allowed)
 
     def actions(self) -> Actions:
-        return {self._dial: 5, self._run: 6, self._deliver: 3, self._spoil: 1, self._close: 0.1}
+        return {self._dial: 5, self._run: 6, self._deliver: 3, self._spoil: 1, self._close: 0.05}
 
     def finish(self) -> None:
-        self._close()
-        while self._threads:
+        while len(self._threads) > 1:
             self._run()
+            self._deliver()
+        self._close()
+        self._run()
         left = [each for each in self._sockets if each.is_open != (each in self._served)]
         same("sockets that are neither served nor closed", left, [])
 
     def _dial(self) -> None:
         if not self._is_closed:
             self._attempts += 1
-            urls = tuple(each.text for each in self.chance.sample(_URLS, self.pick(1, 1, 2, 4)))
+            drawn = self.chance.sample(_URLS, self.pick(1, 1, 2, 4)) + [_URLS[0]] * self.odds(0.4)
+            urls = tuple(dict.fromkeys(each.text for each in drawn))
             self._contact = Contact(self._attempts, "m2", urls)
             self.note("dials", self._contact)
             self._dialler.dial(self._contact, partial(self._done, self._contact))
