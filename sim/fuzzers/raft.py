@@ -24,6 +24,7 @@ from sim.fuzzers.raft_cluster import RaftCluster, founded
 from sim.fuzzers.raft_conduct import MESSAGE_BYTES, TIMING, after_change
 from sim.fuzzers.raft_forgeries import check_forgeries
 from sim.fuzzers.raft_member import RaftMember, Snapshot
+from sim.fuzzers.raft_memory import check_memory
 
 _SETTLE_ROUNDS: Final = 500
 
@@ -85,7 +86,7 @@ class RaftFuzzer(Fuzzer):
             for _ in range(6):
                 self._flow()
             if not self._unsettled():
-                check_forgeries(self._cluster, self._checks.checker.engines)
+                self._check_extremes()
                 return
         raise AssertionError(f"without faults: {self._unsettled()}")
 
@@ -100,6 +101,19 @@ class RaftFuzzer(Fuzzer):
             if life.open:
                 return f"member {number} reports no outcome of {sorted(life.open)}"
         return ""
+
+    def _check_extremes(self) -> None:
+        """Give each member of the settled cluster forged messages, or more than memory holds."""
+        cluster, engines = self._cluster, self._checks.checker.engines
+        for number in engines[cluster.leader].members:
+            engine = engines[number]
+            if not engine.role.leader:
+                continue
+            is_idle = self._checks.lives[number].conduct.transfer is None
+            if is_idle and self.odds(0.5):
+                check_memory(engine, cluster.now_ms, hangs=self.odds(0.5))
+            else:
+                check_forgeries(cluster, number, engine)
 
     def _settings(self, number: int) -> tuple[RaftConfig, Chance]:
         limits = self._kept, self._kept_bytes, self._message_bytes

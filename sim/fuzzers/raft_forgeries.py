@@ -3,7 +3,6 @@
 They end a run of `sim.fuzzers.raft`, because they break the rules that hold for all other steps.
 """
 
-from collections.abc import Mapping
 from typing import Final
 
 from net.raft import replicator as raft
@@ -17,12 +16,10 @@ from sim.fuzzers.raft_conduct import TIMING
 _STRANGER: Final = 9
 
 
-def check_forgeries(cluster: RaftCluster, engines: Mapping[int, Replicator]) -> None:
-    """Check the leader and each follower. `engines` are the unchecked ones of the members."""
-    for number in engines[cluster.leader].members:
-        if engines[number].role.leader:
-            _check_refusals(cluster, number, engines[number])
-            _check_other_history(cluster, engines[number])
+def check_forgeries(cluster: RaftCluster, number: int, engine: Replicator) -> None:
+    """Check a member that leads or follows. `engine` is its own, without the checks of steps."""
+    _check_refusals(cluster, number, engine)
+    _check_other_history(cluster, engine)
 
 
 def _check_refusals(cluster: RaftCluster, number: int, engine: Replicator) -> None:

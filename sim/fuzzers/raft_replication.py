@@ -45,7 +45,8 @@ class _Follower:
 class ReplicationRules:
     """The rules for one life of a member. `check` follows `Conduct.step`.
 
-    `is_own`: Trine decides. pysyncobj takes its own time to commit, to send and to step down.
+    `is_own`: Trine decides. pysyncobj takes its own time to commit, to send and to step down, and
+    in a new term its follower forgets a commit index that it could not apply yet.
     """
 
     def __init__(self, member: RaftMember, conduct: Conduct, *, is_own: bool) -> None:
@@ -70,7 +71,8 @@ class ReplicationRules:
         if step.role.is_leader and step.inputs[0] is DiskState.LEFT_BEHIND:
             self._check_trials(step)
         if not role.is_leader:
-            self._check_follower(step)
+            if self._is_own:
+                self._check_follower(step)
             return
         self._check_counts()
         self._check_reads(step)

@@ -4,6 +4,7 @@ from collections.abc import Generator
 
 from net.raft import stepping_down
 from net.raft.backlog import Backlog
+from net.raft.disk_faults import DiskFaults
 from net.raft.dispatch import Dispatcher
 from net.raft.election import ElectionTimer
 from net.raft.log import RaftLog
@@ -14,6 +15,7 @@ from net.raft.replicator import Change
 from net.raft.roles.follower import Follower
 from net.raft.roles.leader import Leader
 from net.raft.roles.votes import Votes
+from net.raft.room import Room
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue
 from sim.planted.parts import found_by
@@ -217,4 +219,22 @@ def late_responses_lower_the_match() -> Generator[None]:
         reaches(follower, upto)
 
     with swapped(Progress, "reaches", trusting):
+        yield
+
+
+@found_by("raft", RAFT_RULES, seed=1, budget=10)
+def followers_hold_entries_without_limit() -> Generator[None]:
+    """A follower whose disk is full or hangs keeps ever more entries in memory."""
+
+    def always(*_: object, **__: object) -> bool:
+        return True
+
+    with swapped(Room, "takes", always):
+        yield
+
+
+@found_by("raft", RAFT_RULES, seed=1, budget=10)
+def leaders_hold_entries_without_limit() -> Generator[None]:
+    """A leader whose disk is full keeps ever more entries in memory."""
+    with swapped(DiskFaults, "limit_memory", _nothing):
         yield
