@@ -56,7 +56,7 @@ class BackupsFuzzer(TaskFuzzer):
             (scheduler, "time", self.wall), (scheduler, "trio", inline),
             (scheduler, "shutil", SimpleNamespace(rmtree=self._delete)),
             (scheduler, "_in_process", self._take), (scheduler, "RETRY_S_MAX", _RETRY_S_MAX),
-            (claim, "token_hex", self._hex),
+            (claim, "token_hex", self.token_hex),
         ):  # fmt: skip
             self.cleanup.enter_context(swapped(module, name, value))
         self._drivers = {each: self._driver(each) for each in IDS}
@@ -164,9 +164,6 @@ class BackupsFuzzer(TaskFuzzer):
 
     def _delete(self, path: str, *, ignore_errors: bool) -> None:
         self._scratch.discard(path)
-
-    def _hex(self, size_bytes: int) -> str:
-        return self.chance.randbytes(size_bytes).hex()
 
 
 async def _at_once(call: Callable[[], object]) -> object:

@@ -26,12 +26,14 @@ from net.transport.tls import CertificateNames, TlsConfigError
 from sim.environment.swapping import swapped
 from sim.fuzzers.fuzzer import Actions, Fuzzer, Setting, same
 
+_Address = tuple[str, int] | str | None
+
 
 class _Url(NamedTuple):
     """A peer URL, and what it means."""
 
     text: str
-    address: object
+    address: _Address
     """As `connect` gets it; None if the URL is invalid."""
     is_secure: bool = False
     is_local: bool = True
@@ -66,7 +68,7 @@ class _Socket:
     """A socket of the operating system, with or without TLS."""
 
     fars: dict[object, _Far]
-    address: object = None
+    address: _Address = None
     timeout_s: float | None = None
     options: set[tuple[int, int]] = field(factory=set[tuple[int, int]])
     is_secure: bool = False
@@ -79,7 +81,7 @@ class _Socket:
         if value:
             self.options.add((level, option))
 
-    def connect(self, address: object) -> None:
+    def connect(self, address: _Address) -> None:
         same("time limit of a dial", self.timeout_s, DIAL_S_MAX)
         assert address in self.fars, f"it connects to {address!r}, which it must not dial"
         self.address = address
@@ -243,8 +245,8 @@ class DialsFuzzer(Fuzzer):
     def _wrapped(self, sock: _Socket, server_hostname: str | None) -> _Socket:
         """As `ssl` does, take the descriptor over, and close it if the handshake fails."""
         assert sock.fars[sock.address] is not _Far.RESETS, "`ssl` leaks a socket that was reset"
-        if isinstance(address := sock.address, tuple):
-            same("name in the handshake", server_hostname, cast(tuple[str, int], address)[0])
+        if isinstance(sock.address, tuple):
+            same("name in the handshake", server_hostname, sock.address[0])
         sock.close()
         if sock.fars[sock.address] is _Far.FAILS_HANDSHAKE:
             raise ssl.SSLError("handshake failure")

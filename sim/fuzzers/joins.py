@@ -60,10 +60,7 @@ class JoinsFuzzer(TaskFuzzer):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         files = SimpleNamespace(authority=partial(Authority, "certificate", _KEYS[0]))
-        secrets = SimpleNamespace(
-            token_hex=lambda size: self.chance.randbytes(size).hex(),
-            randbits=self.chance.getrandbits,
-        )
+        secrets = SimpleNamespace(token_hex=self.token_hex, randbits=self.chance.getrandbits)
         for name, value in (
             ("time", self.wall), ("secrets", secrets), ("Keeper", _Keeper),
             ("MemberFiles", SimpleNamespace(of={"": files}.get)),

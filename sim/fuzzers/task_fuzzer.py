@@ -29,7 +29,7 @@ from sim.fuzzers.core_fuzzer import CONFIG, only
 from sim.fuzzers.fuzzer import Actions, Fuzzer, Setting
 from sim.tier_2.clock import seed_scheduler
 
-IDS: Final = (1, 2, 3)
+IDS: Final[tuple[int, ...]] = (1, 2, 3)
 _BEGIN_S: Final = 1_800_000_000
 
 
@@ -123,6 +123,10 @@ class TaskFuzzer(Fuzzer):
         (applied,) = only(Applied, self._newest.step(self._log[-1]))
         self.note(f"index {index}:", command, "->", applied.answer)
         return applied.answer
+
+    def token_hex(self, size_bytes: int) -> str:
+        """Stand in for `secrets.token_hex`."""
+        return self.chance.randbytes(size_bytes).hex()
 
     def _given(self, member: int, given: Input) -> None:
         self._requests.append((member, given))

@@ -53,12 +53,14 @@ class TransfersFuzzer(Fuzzer):
         ):
             self.cleanup.enter_context(swapped(module, name, value))
         self._log, self._newest = Log(), Node(State(), CONFIG)
-        self._wires = {pair: deque[bytes]() for pair in permutations(_IDS, 2)}
+        self._wires: dict[tuple[int, int], deque[bytes]] = {
+            pair: deque() for pair in permutations(_IDS, 2)
+        }
         self._lossy: set[tuple[int, int]] = set()
         """The directions that have lost a chunk since their link was established."""
         self._now_ms = 0
         foreign = set(apsw.connections())
-        self._members = {each: self._member(each) for each in _IDS}
+        self._members: dict[int, TransferMember] = {each: self._member(each) for each in _IDS}
         self.cleanup.callback(_close_connections, foreign, self._members)
         self._write()
 

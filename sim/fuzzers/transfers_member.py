@@ -329,9 +329,9 @@ class TransferMember:
             assert request is not None, "a transfer is reported twice"
             if request.offer is not None:
                 assert request.may_end, "it drops a transfer, and its receiver waits for ever"
-                self.outcomes.append(given.well)
+                self.outcomes.append(given.succeeded)
             is_there = request.offer and (self.id, request.offer.stream) in self._log.arrived
-            assert is_there or not given.well, "it reports a success, and nothing has arrived"
+            assert is_there or not given.succeeded, "it reports a success, and nothing has arrived"
             return
         assert isinstance(given, SnapshotArrived), f"the driver gets {given}"
         part, self._part, self._staged = self._part, None, given.staged
