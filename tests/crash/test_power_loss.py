@@ -78,7 +78,7 @@ def test_an_answer_before_the_sync_turns_it_red() -> None:
 
 
 def test_dropping_the_journal_before_the_store_is_durable_turns_it_red() -> None:
-    assert reds(range(60), drops_early)
+    assert any(reds(range(seed, seed + 1), drops_early) for seed in range(60))
 
 
 def survives_a_switch(seed: int, plant: Plant | None) -> bool:

@@ -11,10 +11,10 @@ SHORT = {"engine": "raft", "members": 3, "duration_ms": 4_000}
 
 
 @pytest.mark.parametrize("tier", [1, 2])
-@pytest.mark.parametrize("first", sample(range(0, 100, 5), in_ci=1))
+@pytest.mark.parametrize("first", sample(range(0, 100, 2), in_ci=1))
 def test_digests_are_equal(tier, first, monkeypatch) -> None:
     plans = [
-        batch_plan(seed, {**SHORT, "fuzzers": []}, tier=tier) for seed in range(first, first + 5)
+        batch_plan(seed, {**SHORT, "fuzzers": []}, tier=tier) for seed in range(first, first + 2)
     ]
     digests = {}
     for wire in ("native", "python"):

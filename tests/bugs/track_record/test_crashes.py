@@ -74,7 +74,7 @@ def test_a_crash_at_any_point_of_a_defragmentation_loses_no_revision() -> None:
 @pytest.mark.full
 def test_a_store_that_is_switched_too_early_would_be_seen() -> None:
     # The number of an operation decides what survives it: each further put draws anew.
-    tries = ((put("/z"),) * count + DEFRAGMENTED for count in range(1, 6))
+    tries = ((put("/z"),) * count + DEFRAGMENTED for count in (3, 4, 5, 1, 2))
     assert any(broken(deeds, plant=switches_early, survivals=("subset",)) for deeds in tries)
 
 

@@ -12,6 +12,7 @@ from sim.histories.ops import RangeDone
 from sim.plans.plan import Options, Plan
 from sim.runs.restoring import Restored, judge_restore, run_restored, run_with_backup
 from sim.runs.run import Run
+from tests.support.samples import sample
 
 RAISED = 1_000_000
 
@@ -28,7 +29,7 @@ def whole_run(seed: int) -> tuple[Run, bytes]:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", sample(range(6), in_ci=3))
 @pytest.mark.parametrize("raised", [0, RAISED])
 def test_a_restored_cluster_holds_one_revision_and_owns_up_to_the_rest(
     seed: int, raised: int
