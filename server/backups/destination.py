@@ -11,7 +11,7 @@ from pathlib import Path
 from shutil import copyfileobj
 from typing import Final, Protocol
 
-from server.backups.catalogue import parse_name
+from server.backups.catalogue import UNVERIFIED, parse_name
 from server.configuration.atomic_files import sync_directory
 from server.configuration.backups import Location
 
@@ -95,5 +95,6 @@ class Directory:
 
     def _delete_abandoned(self) -> None:
         for file in self._path.glob(f"*{_UNFINISHED}"):
-            if parse_name(file.stem) and time.time() - file.stat().st_mtime > _ABANDONED_S:
+            is_ours = parse_name(file.stem.removesuffix(UNVERIFIED)) is not None
+            if is_ours and time.time() - file.stat().st_mtime > _ABANDONED_S:
                 file.unlink(missing_ok=True)

@@ -74,6 +74,7 @@ class Scheduler:
         """Look once a second, without end."""
         settings = self._settings
         self._log.info("backups are scheduled", schedule_utc=settings.schedule.expression,
+                       time_zone=str(settings.schedule.zone),
                        location=settings.location.path)  # fmt: skip
         gap_s = await trio.to_thread.run_sync(settings.schedule.longest_gap_s)
         self._metrics.backup_interval_s = gap_s
@@ -90,6 +91,9 @@ class Scheduler:
 
     def _is_due(self) -> bool:
         rows = filter(None, (*self._tables.applied.rows(Backup), self._unrecorded))
+        if self._driver.node.state.revision > 1:
+            # A new cluster takes its first backup before its clients have written.
+            rows = (row for row in rows if row.revision > 1)
         return self._settings.schedule.is_due(int(time.time()), (row.time for row in rows))
 
     def _has_turn(self, looks: int) -> bool:

@@ -12,8 +12,10 @@ import os
 import shutil
 import sys
 import threading
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 from typing import Final
 
 from attrs import asdict, field, frozen
@@ -24,9 +26,10 @@ from net.encryption.keys import keyring_from
 from net.store.encrypted_disk import with_keys
 from net.store.errors import StoreDamaged, StoreError
 from net.store.files import wal_path
-from server.backups.catalogue import BackupFile, backups_among, expired
+from server.backups.catalogue import UNVERIFIED, BackupFile, abandoned, backups_among, expired
 from server.backups.destination import Destination, open_destination
 from server.backups.errors import BackupError, reason_of
+from server.backups.succession import find_succession, predecessors, read_origin, successions_among
 from server.backups.verifying import content_hash, verify
 from server.configuration.backups import Location, Retention
 from server.configuration.memory import size_text
@@ -34,6 +37,8 @@ from server.configuration.memory import size_text
 _HEADROOM_BYTES: Final = 128 << 20
 """Stays free for the member's own writes while the copies exist."""
 _NICENESS: Final = 10
+PRUNED_MAX: Final = 2
+"""Most backups deleted after one new one, so that a wrong clock or retention costs little."""
 
 
 @frozen(kw_only=True)
@@ -77,14 +82,12 @@ def take(order: Order) -> Outcome:
         except StoreDamaged as fault:
             return Outcome(failure=reason_of(fault), is_store_damaged=True)
         verify(path, backup.content_hash, order.scratch, disk=disk)
-        store_copy(destination, path, backup.name)
+        store_copy(destination, path, backup.name, scratch=order.scratch)
     except (BackupError, StoreError, OSError) as fault:
         return Outcome(failure=reason_of(fault))
     pruned_count, prune_failure = 0, ""
     try:
-        stored = backups_among(destination.files())
-        for old in expired(stored, order.cluster_id, order.retention, order.taken_s):
-            destination.delete(old.name)
+        for _ in _prune(destination, order, backup):
             pruned_count += 1
     except (BackupError, OSError) as fault:
         prune_failure = reason_of(fault)
@@ -98,15 +101,64 @@ def take(order: Order) -> Outcome:
     )
 
 
-def store_copy(destination: Destination, path: str, name: str) -> None:
-    """Store a file and read it back. Deletes a copy that differs, and raises BackupError."""
-    destination.put(path, name)
+def store_copy(
+    destination: Destination, path: str, name: str, *, scratch: str | None = None
+) -> None:
+    """Store a file and read it back. Raises BackupError and OSError; the copy is no backup then."""
+    _put_text(destination, "The copy was not read back yet.\n", name + UNVERIFIED, scratch)
+    try:
+        destination.put(path, name)
+        _compare(destination, path, name)
+    except (BackupError, OSError):
+        with suppress(BackupError, OSError):  # Then the mark stays, and a later backup tries again.
+            _discard(destination, name)
+        raise
+    try:
+        destination.delete(name + UNVERIFIED)
+    except (BackupError, OSError):
+        _put_text(destination, "", name + UNVERIFIED, scratch)
+
+
+def _prune(destination: Destination, order: Order, newest: BackupFile) -> Iterator[BackupFile]:
+    """Delete what a verified backup makes needless; yield each backup that is deleted."""
+    files = destination.files()
+    for copy in abandoned(files, newest):
+        _discard(destination, copy.name)
+    stored, successions = backups_among(files), successions_among(files)
+    origin = read_origin(os.path.dirname(order.store))
+    noted = {each.restored_s for each in successions if each.successor == order.cluster_id}
+    if origin is not None and origin.restored_s not in noted:
+        succession = find_succession(destination, stored, origin, order.cluster_id)
+        if succession is not None:
+            _put_text(destination, "", succession.name, order.scratch)
+            successions.append(succession)
+    earlier = predecessors(order.cluster_id, successions, stored)
+    for old in expired(stored, order.cluster_id, order.retention, order.taken_s, earlier)[
+        :PRUNED_MAX
+    ]:
+        destination.delete(old.name)
+        yield old
+
+
+def _discard(destination: Destination, name: str) -> None:
+    """Delete an unverified copy, and only then its mark."""
+    destination.delete(name)
+    destination.delete(name + UNVERIFIED)
+
+
+def _put_text(destination: Destination, text: str, name: str, scratch: str | None) -> None:
+    with NamedTemporaryFile("w", encoding="ascii", dir=scratch) as file:
+        file.write(text)
+        file.flush()
+        destination.put(file.name, name)
+
+
+def _compare(destination: Destination, path: str, name: str) -> None:
     stored = hashlib.sha256()
     for piece in destination.read(name):
         stored.update(piece)
     with open(path, "rb") as file:
         if hashlib.file_digest(file, "sha256").digest() != stored.digest():
-            destination.delete(name)
             raise BackupError(f"{name} came back changed from its destination: check that storage")
 
 

@@ -23,6 +23,7 @@ from server.backups import verifying
 from server.backups.catalogue import BackupFile, backups_among, expired
 from server.backups.destination import Destination, open_destination
 from server.backups.errors import BackupError, reason_of
+from server.backups.succession import predecessors, successions_among
 from server.cli.keys import disk_of
 from server.cli.output import json_text, progress, say, table, tell
 from server.configuration.arguments import ConfigFileError, Setting
@@ -128,16 +129,19 @@ def fetch(name: str, path: str, **flags: str | None) -> None:
 def prune(dry_run: bool, **flags: str | None) -> None:
     """Delete the backups that the retention does not keep.
 
-    Each cluster's backups count separately, and its newest one always stays.
+    Each cluster's backups count separately, together with those that it continues after a restore.
+    Its newest one always stays, and its newest three whatever their age.
     """
     read = _settings(flags)
     if read.given("backup-retention") is None:
         read.fault("--backup-retention is missing: say how many backups to keep, or for how long.")
     retention, now_s = read_retention(read), int(time.time())
     with _destination("prune", read) as destination:
-        found = backups_among(destination.files())
-        clusters = {each.cluster_id for each in found}
-        old = sorted(one for each in clusters for one in expired(found, each, retention, now_s))
+        found, histories = _histories(destination)
+        old = sorted(
+            {one for each, earlier in histories.items()
+             for one in expired(found, each, retention, now_s, earlier)}
+        )  # fmt: skip
         for each in old:
             if not dry_run:
                 destination.delete(each.name)
@@ -168,12 +172,23 @@ def _destination(command: str, read: Reader) -> Generator[Destination]:
         sys.exit(1)
 
 
+def _histories(destination: Destination) -> tuple[list[BackupFile], dict[int, frozenset[int]]]:
+    """Return all backups, and each cluster that no other continues, with its predecessors."""
+    files = destination.files()
+    found, successions = backups_among(files), successions_among(files)
+    histories: dict[int, frozenset[int]] = {}
+    for each in dict.fromkeys(one.cluster_id for one in reversed(found)):
+        if not any(each in earlier for earlier in histories.values()):
+            histories[each] = predecessors(each, successions, found)
+    return found, histories
+
+
 def _named(destination: Destination, names: Sequence[str]) -> list[BackupFile]:
     """Return the backups of these names; all without names. Raises BackupError."""
-    found = backups_among(destination.files())
+    found, histories = _histories(destination)
     if not found:
         raise BackupError("there is no backup; if each member has its own directory, try theirs")
-    is_one_history = len({each.cluster_id for each in found}) == 1 and all(
+    is_one_history = len(histories) == 1 and all(
         each.revision <= found[-1].revision for each in found
     )
     if LATEST in names and not is_one_history:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import os
 import sys
+import time
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from typing import Final, NamedTuple, NoReturn, TypeVar
@@ -329,6 +330,7 @@ def restore_member(
     """
     # Imported here, so that the other commands start without loading the member.
     from net.event_loop.founding import to_pack
+    from server.backups.succession import record_origin
     from server.encryption.directory import format_text
 
     founders = _founders(member.name, member.initial_cluster, member.peer_urls)
@@ -347,6 +349,8 @@ def restore_member(
             founders=to_pack(members),
             disk=disk,
         )
+    if os.path.isfile(path):
+        record_origin(member.data_dir, path, facts.revision - bump_revision, int(time.time()))
     # A directory with this file is not new, so flags about new clusters have no effect.
     replace_file(member.data_dir, "format", format_text(disk))
     return facts.revision

@@ -20,6 +20,7 @@ S3_FLAGS: Final = (
     "backup-s3-region",
     "backup-s3-credentials-file",
     "backup-s3-ca-file",
+    "backup-s3-bucket-lookup",
 )
 _BUCKET: Final = re.compile(r"s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/]+)*/?")
 _ENDPOINT: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?/?")
@@ -35,6 +36,8 @@ class Location:
     region: str = ""
     credentials_file: str = ""
     ca_file: str = ""
+    bucket_lookup: str = ""
+    """Where requests name the bucket: "dns" (in the host name), "path", or "auto"."""
 
     @property
     def is_bucket(self) -> bool:
@@ -125,5 +128,7 @@ def _check_bucket(read: Reader, location: Location) -> None:
             "--backup-s3-endpoint: give the URL of the store, without user or path, such as "
             "https://s3.eu-west-1.amazonaws.com."
         )
+    if location.bucket_lookup not in ("", "auto", "dns", "path"):
+        read.wrong("backup-s3-bucket-lookup", "give auto, dns or path")
     if find_spec("minio") is None:
         read.wrong("backup-dir", 'S3 needs an extra: in the checkout run pip install ".[s3]"')

@@ -306,6 +306,13 @@ _BACKUPS: Final = Section(
             is_native=True,
         ),
         Flag(
+            "backup-s3-bucket-lookup",
+            "text",
+            "",
+            "Where requests name the bucket: dns (in the host name), path, or by default auto.",
+            is_native=True,
+        ),
+        Flag(
             "backup-s3-credentials-file",
             "text",
             "",

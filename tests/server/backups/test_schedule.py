@@ -43,10 +43,30 @@ def test_a_backup_is_due_until_one_follows_the_last_scheduled_time(now_s, taken_
         ("0 9-17 * * MON-FRI", 64 * HOUR),
         ("@monthly", 31 * DAY),
         ("0 0 29 2 *", 1461 * DAY),
+        ("@every 1h30m", 90 * 60),
+        ("CRON_TZ=Europe/Berlin @daily", 25 * HOUR),
     ],
 )
 def test_the_longest_gap_counts_nights_weekends_and_leap_years(text, gap_s):
     assert Schedule.parse(text).longest_gap_s() == gap_s
+
+
+@pytest.mark.parametrize(
+    ("text", "now", "latest"),
+    [
+        ("0 2 * * ?", "2026-03-04T12:00Z", "2026-03-04T02:00Z"),
+        ("@every 6h", "2026-03-04T11:59Z", "2026-03-04T06:00Z"),
+        ("CRON_TZ=Europe/Berlin 0 2 * * *", "2026-03-04T12:00Z", "2026-03-04T01:00Z"),
+        ("CRON_TZ=Europe/Berlin 0 2 * * *", "2026-07-04T12:00Z", "2026-07-04T00:00Z"),
+        ("TZ=Asia/Kolkata @daily", "2026-03-04T12:00Z", "2026-03-03T18:30Z"),
+        # 2:30 does not exist on that day, and twice on the next one.
+        ("TZ=Europe/Berlin 30 2 * * *", "2026-03-29T12:00Z", "2026-03-29T01:00Z"),
+        ("TZ=Europe/Berlin 30 2 * * *", "2026-10-25T12:00Z", "2026-10-25T00:30Z"),
+    ],
+)
+def test_the_spellings_of_k3s_are_understood(text, now, latest):
+    now_s, latest_s = (int(datetime.fromisoformat(each).timestamp()) for each in (now, latest))
+    assert Schedule.parse(text).latest_s(now_s) == latest_s
 
 
 def backup(age_days, revision, cluster=1):
@@ -64,13 +84,13 @@ def test_only_names_that_trine_gives_are_backups():
     [
         (Retention(), 0),
         (Retention(count=9), 0),
-        (Retention(count=2), 1),
-        (Retention(age_s=2 * DAY), 1),
+        (Retention(count=2), 3),
+        (Retention(age_s=4 * DAY), 1),
         (Retention(age_s=1), 2),
     ],
 )
 def test_retention_spares_the_newest_other_clusters_lost_data_and_the_future(retention, count):
-    own = [backup(3, 10), backup(2, 20), backup(1, 20)]
+    own = [backup(5, 9), backup(4, 10), backup(3, 10), backup(2, 20), backup(1, 20)]
     spared = [backup(9, 5, cluster=2), backup(8, 900), backup(-5, 15)]
     assert expired([*spared, *reversed(own)], 1, retention, NOON) == own[:count]
 
@@ -96,6 +116,9 @@ def test_a_retention_is_a_number_or_an_age():
         ((*SCHEDULED, "--backup-schedule=0 0 30 2 *"), "bad day-of-month"),
         ((*SCHEDULED, "--backup-schedule=0 0 */31 * 1#5"), "no date matches"),
         ((*SCHEDULED, "--backup-schedule=6h"), "wrong number of fields"),
+        ((*SCHEDULED, "--backup-schedule=@every day"), "@every needs a duration"),
+        ((*SCHEDULED, "--backup-schedule=TZ=Mars/Olympus @daily"), "no time zone 'Mars/Olympus'"),
+        ((*SCHEDULED, "--backup-schedule=TZ=../../etc/passwd @daily"), "no time zone"),
         ((*SCHEDULED, "--backup-retention=-1"), "give a number of backups"),
         ((*SCHEDULED, "--backup-retention=0d"), "give a number of backups"),
         ((*SCHEDULED, "--backup-dir=gs://bucket"), "give a directory, or s3://"),

@@ -95,7 +95,8 @@ def test_backups_are_taken_listed_verified_fetched_and_pruned(order, is_bucket, 
     assert backup(order, "prune").code == 2
     assert backup(order, "prune", "--backup-retention=1", "--dry-run").code == 0
     assert listed(order) == [older, newer]
-    pruned = backup(order, "prune", "--backup-retention=1h")
+    assert backup(order, "prune", "--backup-retention=1h").out == "Keeping 2 of 2 backups\n"
+    pruned = backup(order, "prune", "--backup-retention=1")
     assert pruned.out == f"Deleted {older}\nKeeping 1 of 2 backups\n"
     assert sorted(name for name, _ in destination.files()) == ["notes.db", newer]
 
@@ -144,6 +145,74 @@ def test_a_copy_that_comes_back_changed_is_deleted(tmp_path):
     with pytest.raises(BackupError, match="came back changed"):
         store_copy(Truncating(str(tmp_path)), __file__, "copy")
     assert os.listdir(tmp_path) == []
+
+
+def refuse(monkeypatch, *methods):
+    def refused(*_):
+        raise BackupError("AccessDenied")
+
+    for each in methods:
+        monkeypatch.setattr(Directory, each, refused)
+
+
+@pytest.mark.parametrize("refused", [("read",), ("read", "delete")])
+def test_a_copy_that_was_not_read_back_is_no_backup_and_goes_later(order, refused, monkeypatch):
+    good = take(order).name
+    with monkeypatch.context() as patch:
+        refuse(patch, *refused)
+        assert {take(evolve(order, taken_s=at)).failure for at in (1, 2)} == {"AccessDenied"}
+    assert listed(order) == [good]
+    newer = take(evolve(order, taken_s=3)).name
+    assert sorted(os.listdir(order.location.path)) == [good, newer]
+
+
+def test_a_destination_that_allows_no_deletion_gets_backups(order, monkeypatch):
+    refuse(monkeypatch, "delete")
+    done = [take(evolve(order, taken_s=at)) for at in range(3)]
+    assert [(each.failure, each.prune_failure) for each in done] == [
+        ("", ""), ("", ""), ("", "AccessDenied"),
+    ]  # fmt: skip
+    assert listed(order) == [each.name for each in done]
+
+
+def test_one_backup_under_a_wrong_clock_deletes_only_the_two_oldest(order):
+    order = evolve(order, retention=Retention(age_s=100))
+    names = [take(evolve(order, taken_s=at)).name for at in (0, 1, 2, 3, 4, 10**9)]
+    assert listed(order) == names[2:]
+
+
+def restored(order, name, tmp_path, monkeypatch, at_s):
+    """Restore a backup at a given time; return the order for backups of the new cluster."""
+    directory = tmp_path / f"restored-{at_s}"
+    with monkeypatch.context() as patch:
+        patch.setattr("server.cli.snapshots.time.time", lambda: at_s)
+        told = trine(
+            "snapshot", "restore", f"{order.location.path}/{name}", f"--data-dir={directory}"
+        )
+    assert told.code == 0
+    return evolve(order, store=str(directory / "state-1.db"), cluster_id=order.cluster_id + 1)
+
+
+def test_restored_clusters_continue_the_backups_that_they_came_from(order, tmp_path, monkeypatch):
+    order = evolve(order, retention=Retention(count=3))
+    stranger = take(evolve(order, cluster_id=1)).name
+    os.truncate(Path(order.location.path, stranger), 100)
+    names = [take(evolve(order, taken_s=at)).name for at in (1, 2)]
+    for at_s in (10, 20):
+        order = restored(order, names[-1], tmp_path, monkeypatch, at_s)
+        names.append(take(evolve(order, taken_s=at_s + 1)).name)
+    assert listed(order) == [stranger, *names[1:]]
+    os.remove(Path(order.location.path, stranger))
+    assert backup(order, "verify", "latest").out.startswith(f"ok      {names[-1]}")
+    assert backup(order, "prune", "--backup-retention=1").out.endswith("Keeping 1 of 3 backups\n")
+
+
+def test_a_copy_of_a_cluster_that_goes_on_prunes_none_of_its_backups(order, tmp_path, monkeypatch):
+    names = [take(evolve(order, taken_s=at)).name for at in (1, 11)]
+    copy = restored(order, names[0], tmp_path, monkeypatch, 10)
+    names.append(take(evolve(copy, taken_s=12, retention=Retention(count=1))).name)
+    assert listed(order) == names
+    assert '"latest" is ambiguous' in backup(order, "verify", "latest").err
 
 
 def test_verify_names_a_damaged_backup_and_goes_on(order, tmp_path):

@@ -1,0 +1,114 @@
+"""Whose backups a restored cluster continues.
+
+A restore may give the cluster another id. It leaves `restored-from` in the data directory, which
+describes the file that it read. A backup that finds this file among those of another cluster stores
+a note beside them, which members and `trine backup` read alike:
+
+    trine-20261225T060000Z-1b9bf0b305f657eb-continues-cdf818194e3a8c32
+          time of the restore, new id, old id
+"""
+
+import hashlib
+import json
+import os
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from attrs import asdict, frozen
+
+from server.backups.catalogue import STAMP, BackupFile, seconds_of, stamp_of
+from server.backups.destination import Destination
+from server.backups.errors import BackupError
+from server.configuration.atomic_files import replace_file
+
+FILE: Final = "restored-from"
+_NOTE: Final = re.compile(rf"trine-({STAMP})-([0-9a-f]{{1,16}})-continues-([0-9a-f]{{1,16}})")
+
+
+@frozen(kw_only=True)
+class Origin:
+    """The file that a data directory was restored from."""
+
+    restored_s: int
+    revision: int
+    size_bytes: int
+    sha256: str
+
+
+@frozen
+class Succession:
+    """One cluster was restored from a backup of another."""
+
+    restored_s: int
+    successor: int
+    predecessor: int
+
+    @property
+    def name(self) -> str:
+        """The name of its note."""
+        ids = f"{self.successor:x}-continues-{self.predecessor:x}"
+        return f"trine-{stamp_of(self.restored_s)}-{ids}"
+
+
+def record_origin(directory: str, path: str, revision: int, now_s: int) -> None:
+    """Describe the file at `path`, whose revision is given, in a restored data directory."""
+    with open(path, "rb") as file:
+        sha256 = hashlib.file_digest(file, "sha256").hexdigest()
+        origin = Origin(restored_s=now_s, revision=revision, size_bytes=file.tell(), sha256=sha256)
+    replace_file(directory, FILE, f"{json.dumps({'format': 1, **asdict(origin)})}\n")
+
+
+def read_origin(directory: str) -> Origin | None:
+    """Return what a data directory was restored from; None if it was not. Raises BackupError."""
+    path = os.path.join(directory, FILE)
+    try:
+        with open(path, "rb") as file:
+            fields = json.load(file)
+        numbers = {each: int(fields[each]) for each in ("restored_s", "revision", "size_bytes")}
+        return Origin(sha256=str(fields["sha256"]), **numbers)
+    except FileNotFoundError:
+        return None
+    except (ValueError, KeyError, TypeError, OverflowError) as fault:
+        raise BackupError(f"{path} is damaged: delete it") from fault
+
+
+def successions_among(files: Iterable[tuple[str, int]]) -> list[Succession]:
+    """Return the notes among files, which are given by name and size."""
+    notes = filter(None, (_NOTE.fullmatch(name) for name, _ in files))
+    return [
+        Succession(restored_s, int(note[2], 16), int(note[3], 16))
+        for note in notes
+        if (restored_s := seconds_of(note[1])) is not None
+    ]
+
+
+def find_succession(
+    destination: Destination, backups: Sequence[BackupFile], origin: Origin, cluster_id: int
+) -> Succession | None:
+    """Return which other cluster's backup has the bytes that this cluster was restored from."""
+    for each in backups:
+        is_like = (each.revision, each.size_bytes) == (origin.revision, origin.size_bytes)
+        if is_like and each.cluster_id != cluster_id:
+            digest = hashlib.sha256()
+            for piece in destination.read(each.name):
+                digest.update(piece)
+            if digest.hexdigest() == origin.sha256:
+                return Succession(origin.restored_s, cluster_id, each.cluster_id)
+    return None
+
+
+def predecessors(
+    cluster_id: int, successions: Sequence[Succession], backups: Sequence[BackupFile]
+) -> frozenset[int]:
+    """Return the ids whose backups a cluster continues, over any number of restores.
+
+    A cluster that took a backup after the restore was copied, not replaced: its backups stay its
+    own.
+    """
+    newest_s = {each.cluster_id: each.taken_s for each in sorted(backups)}
+    ended = [e for e in successions if newest_s.get(e.predecessor, 0) <= e.restored_s]
+    found = {cluster_id}
+    while more := {e.predecessor for e in ended if e.successor in found} - found:
+        found |= more
+    return frozenset(found - {cluster_id})
