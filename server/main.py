@@ -21,7 +21,7 @@ from net.native.twins import obstacle
 from net.store.escaping import escaped, escaped_lines
 from server.configuration.settings import ALL_FLAGS
 from server.guards import refusal
-from server.process.stopping import end_at_signals
+from server.process.stopping import dump_stacks_at_faults, end_at_signals
 from server.version import ETCD_VERSION, TRINE_BUILD
 
 EXIT_FAILED: Final = 1
@@ -175,6 +175,7 @@ def main() -> NoReturn:
     if sys.argv[1:2] == ["serve"]:
         # Before the rest is loaded: process 1 only gets signals that it has a handler for.
         end_at_signals()
+        dump_stacks_at_faults()
     sentence = refusal()
     if sentence is not None:
         click.echo(f"trine: {sentence}", err=True)

@@ -153,14 +153,20 @@ def listen(
     tls: ServerTls | None = None,
     reuse_port: bool = False,
     backlog: int = BACKLOG,
+    leaves_ipv6: bool = False,
 ) -> Listener:
     """Bind and listen. The URL of the result has the port that was bound (port 0 asks for any).
 
+    `leaves_ipv6`: another listener has an IPv6 address on this port, so 0.0.0.0 means IPv4 alone.
     Raises ListenError, also for a secure URL without `tls`.
     """
     if url.is_secure and tls is None:
         raise ListenError(f"cannot listen on {url}: a certificate and key are needed for TLS")
-    sock = _bind_file(url) if url.path else _bind_host(url, reuse_port=reuse_port)
+    sock = (
+        _bind_file(url)
+        if url.path
+        else _bind_host(url, reuse_port=reuse_port, leaves_ipv6=leaves_ipv6)
+    )
     try:
         sock.listen(backlog)
     except OSError as error:
@@ -174,9 +180,11 @@ def listen(
     return Listener(url, sock, role, tls if url.is_secure else None, file)
 
 
-def _bind_host(url: ListenUrl, *, reuse_port: bool) -> socket.socket:
-    """Bind a TCP address; an empty host means all addresses of both families, as in etcd."""
+def _bind_host(url: ListenUrl, *, reuse_port: bool, leaves_ipv6: bool) -> socket.socket:
+    """Bind a TCP address; as in Go, no host and 0.0.0.0 mean all addresses of both families."""
     host = {"localhost": "127.0.0.1", "": "::"}.get(url.host, url.host)
+    if host == "0.0.0.0" and not leaves_ipv6:
+        host = "::"
     if host == "::" and not (socket.has_ipv6 and _has_six()):
         host = "0.0.0.0"
     family = socket.AF_INET6 if ":" in host else socket.AF_INET

@@ -428,4 +428,6 @@ def _name(address: tuple[str, int] | str | bytes) -> str:
     if not isinstance(address, tuple):
         return "@"
     host, port = address[:2]
+    if "." in host:
+        host = host.removeprefix("::ffff:")  # A client of IPv4 at a listener for both families.
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

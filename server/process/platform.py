@@ -291,10 +291,12 @@ def _listeners(config: Config, log: Logger) -> Sequence[Listener]:
         wanted += [(url, Role.PEER) for url in config.listen_peer]
     control = listen_control(config, log)
     listeners = [] if control is None else [control]
+    six_ports = {url.port for url, _ in wanted if ":" in url.host}
     try:
         for url, role in wanted:
             tls = _tls(config, url, role, log)
-            listeners.append(listen(url, role, tls=tls, reuse_port=config.socket_reuse_port))
+            reuses, has_six = config.socket_reuse_port, url.port in six_ports
+            listeners.append(listen(url, role, tls=tls, reuse_port=reuses, leaves_ipv6=has_six))
     except (ListenError, TlsConfigError):
         for listener in listeners:
             listener.close()
@@ -326,10 +328,14 @@ async def _obey_signals(
     task_status: trio.TaskStatus[None],
 ) -> None:
     """At the first signal transfer leadership and finish open requests; at the second exit."""
-    with trio.open_signal_receiver(*STOP_SIGNALS) as signals:
+    with trio.open_signal_receiver(*STOP_SIGNALS, signal.SIGHUP) as signals:
         task_status.started()
         asked = 0
         async for number in signals:
+            if number == signal.SIGHUP:
+                log.info("going on after SIGHUP: certificates are read at each new connection, "
+                         "keys at their interval, other settings at a restart")  # fmt: skip
+                continue
             asked += 1
             log.info("stopping", signal=signal.Signals(number).name, asked=asked)
             if asked == 1:

@@ -7,11 +7,12 @@
 
 Process 1 of a container only gets signals that it has a handler for, so there is one at any time.
 SIGPWR and SIGQUIT act like SIGTERM: container managers send SIGPWR when their machine shuts down,
-and k8s-dqlite accepts both.
+and k8s-dqlite accepts both. SIGHUP never stops a member: operators send it to reload.
 """
 
 from __future__ import annotations
 
+import faulthandler
 import os
 import signal
 from types import FrameType
@@ -35,3 +36,10 @@ def end_at_signals(log: Logger | None = None) -> None:
 
     for each in STOP_SIGNALS:
         signal.signal(each, end)
+    # Not SIG_IGN, which the processes that a member starts would inherit.
+    signal.signal(signal.SIGHUP, lambda *_: None)
+
+
+def dump_stacks_at_faults() -> None:
+    """Write all threads' stacks to standard error at a crash, or at a watchdog's SIGABRT."""
+    faulthandler.enable(2)

@@ -1,6 +1,8 @@
 """A member under a service manager: systemd's protocol, signals, and work as process 1."""
 
+import json
 import os
+import resource
 import shutil
 import signal
 import socket
@@ -89,6 +91,17 @@ def test_each_signal_that_stops_it_lets_it_close_its_store(
         assert member.wait_ended() == 0
         assert [line["signal"] for line in member.log_lines("stopping")] == [number.name]
         assert len(member.log_lines("stopped")) == 1
+
+
+def test_a_hangup_is_logged_and_a_watchdog_kill_leaves_the_stacks(tmp_path: Path) -> None:
+    with running(trine(tmp_path / "d")) as member:
+        os.kill(member.pid, signal.SIGHUP)
+        until(lambda: "going on after SIGHUP" in member.log_text(), "it is not logged")
+        assert json.loads(member.get("/health"))["health"] == "true"
+        resource.prlimit(member.pid, resource.RLIMIT_CORE, (0, 0))
+        os.kill(member.pid, signal.SIGABRT)
+        assert member.wait_ended() == -signal.SIGABRT
+        assert " in serve\n" in member.log_text().partition("Fatal Python error: Aborted")[2]
 
 
 @pytest.mark.parametrize("number", STOP_SIGNALS)

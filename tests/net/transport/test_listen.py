@@ -63,6 +63,19 @@ def test_no_host_means_every_address() -> None:
     listener.close()
 
 
+@pytest.mark.parametrize("leaves_ipv6", [False, True])
+def test_four_zeros_mean_both_families_unless_another_listener_has_ipv6(leaves_ipv6: bool) -> None:
+    try:
+        listen(ListenUrl("http", "::1", 0)).close()
+    except ListenError:
+        pytest.skip("this machine has no IPv6")
+    listener = listen(ListenUrl("http", "0.0.0.0", 0), leaves_ipv6=leaves_ipv6)
+    socket.create_connection(("127.0.0.1", listener.url.port)).close()
+    with socket.socket(socket.AF_INET6) as client:
+        assert (client.connect_ex(("::1", listener.url.port)) != 0) == leaves_ipv6
+    listener.close()
+
+
 def test_an_accepted_connection_does_not_wait_to_fill_its_segments() -> None:
     listener = listen(ListenUrl("http", "127.0.0.1", 0))
     client = socket.create_connection(("127.0.0.1", listener.url.port))
