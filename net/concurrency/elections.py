@@ -31,7 +31,8 @@ LEADER_MISSING: Final = Failure(UNKNOWN, '"leader" field must be provided')
 def campaign(request: pb.CampaignRequest) -> Steps[None]:
     """Stand for election, and answer once the client leads.
 
-    A client that goes away before that no longer stands.
+    A client that goes away before that no longer stands. One whose lease has ended meanwhile is
+    refused; etcd 3.7 tells it that it leads, beside the next candidate.
     """
     prefix = request.name + b"/"
     lease_id = yield from session(request.lease)
@@ -56,6 +57,9 @@ def campaign(request: pb.CampaignRequest) -> Steps[None]:
                     yield from _resigned(leader)
                     raise
         yield from wait_for_older(prefix, leader.rev - 1)
+        own = yield from get(rpc_pb2.RangeRequest(key=key))
+        if not own.kvs or own.kvs[0].create_revision != leader.rev:
+            raise RefusedError(NOT_LEADER)
         yield Tell(pb.CampaignResponse(header=stood.header, leader=leader))
     except GoneError:
         yield from _resigned(leader)

@@ -76,7 +76,10 @@ class Logins:
 class _Login(Call):
     """One login. It is also the `Call` of its requests to the core."""
 
-    __slots__ = ("_call", "_is_checking", "_logins", "_name", "_password", "_revision", "_source")
+    __slots__ = (
+        "_call", "_fingerprint", "_is_checking", "_logins", "_name", "_password", "_revision",
+        "_source",
+    )  # fmt: skip
 
     def __init__(self, logins: Logins, call: Call, name: str, password: str) -> None:
         super().__init__(call.connection, call.stream, call.metrics, call.began_ms)
@@ -85,6 +88,8 @@ class _Login(Call):
         known = logins.node.state.auth.users.get(name)
         self._name = known.name if known else name if len(name) <= NAME_BYTES_MAX else ""
         self._password = password
+        self._fingerprint = 0
+        """Of the password, together with the hash that it was checked against."""
         self._is_checking = False
         """Whether the queue has let this login start its password check."""
         self._revision = 0
@@ -130,7 +135,9 @@ class _Login(Call):
         if not self._is_checking:
             return 0
         self._is_checking = False
-        return self._logins.queue.checked(self._source, is_right=is_right, now_ms=self._now_ms)
+        return self._logins.queue.checked(
+            self._source, is_right=is_right, now_ms=self._now_ms, fingerprint=self._fingerprint
+        )
 
     def _check(self) -> None:
         """Compare the password in a helper thread."""
@@ -142,6 +149,10 @@ class _Login(Call):
             return
         revision = self._revision = auth.revision
         password_hash = decoy(logins.passwords.cost) if user is None else user.password_hash
+        self._fingerprint = hash((password, password_hash))
+        if logins.queue.is_repeated(self._source, self._fingerprint):
+            self._give_up(AUTH_FAILED)
+            return
 
         def job() -> str | Failure | None:
             if not is_right(password, password_hash):

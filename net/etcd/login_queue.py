@@ -3,7 +3,9 @@
 Attempts with one user name from one address form a series. After `FREE_FAILURES` wrong passwords in
 a row its attempts are checked one at a time, each after a delay that doubles; a right password ends
 the series. So a guess costs up to `DELAY_MS_MAX`, however many are sent at once, and clients on
-other machines are not held up. Time is passed in.
+other machines are not held up. A wrong password that is only repeated is no guess, and adds no
+delay: workers with an old password share their address with those that have the new one. Time is
+passed in.
 """
 
 from collections import OrderedDict, deque
@@ -15,11 +17,14 @@ from attrs import define, field
 AT_ONCE_MAX = 8
 """Attempts of one series that are checked at the same time, before one of them fails."""
 WAITING_MAX = 100
-"""Most attempts that wait in one series."""
+"""Most attempts that wait in a series that is slowed down."""
+BURST_MAX = 500
+"""Most attempts that wait in any other series: after a restart all clients log in at once."""
 ALL_WAITING_MAX = 1_000
 """Most attempts that wait in all series together."""
 SERIES_MAX = 10_000
 FREE_FAILURES = 3
+WRONG_KEPT = 8
 DELAY_MS_MIN = 250
 DELAY_MS_MAX = 1_000
 """Less than etcdctl's dial timeout of 2 s, which includes the login."""
@@ -37,6 +42,8 @@ class _Series:
     failures: int = 0
     under_way: int = 0
     not_before_ms: int = 0
+    wrong: tuple[int, ...] = ()
+    """Fingerprints of its last wrong passwords."""
     is_starting: bool = False
     """Whether its attempts are being started. One of them may end at once."""
     waiting: deque[Callable[[], None]] = field(factory=deque[Callable[[], None]])
@@ -57,7 +64,8 @@ class LoginQueue:
         series = self._series.setdefault(source, _Series())
         self._series.move_to_end(source)
         is_full = self._waiting >= ALL_WAITING_MAX and not _may_start(series, now_ms)
-        if is_full or len(series.waiting) >= WAITING_MAX:
+        waiting_max = WAITING_MAX if series.failures >= FREE_FAILURES else BURST_MAX
+        if is_full or len(series.waiting) >= waiting_max:
             return False
         series.waiting.append(check)
         self._waiting += 1
@@ -66,7 +74,18 @@ class LoginQueue:
         self._forget_oldest()
         return True
 
-    def checked(self, source: Source, *, is_right: bool | None, now_ms: int) -> int:
+    def is_repeated(self, source: Source, fingerprint: int) -> bool:
+        """Whether a slowed series has had this wrong password already.
+
+        Ask only when its turn has come: else wrong passwords of others could be guessed at once.
+        """
+        series = self._series.get(source)
+        is_slowed = series is not None and series.failures >= FREE_FAILURES
+        return series is not None and is_slowed and fingerprint in series.wrong
+
+    def checked(
+        self, source: Source, *, is_right: bool | None, now_ms: int, fingerprint: int = 0
+    ) -> int:
         """Note the result of a check; return how many have failed in a row.
 
         None: the attempt ended without a check.
@@ -77,6 +96,8 @@ class LoginQueue:
             series.failures = series.not_before_ms = 0
         elif is_right is False:
             series.failures += 1
+            if fingerprint not in series.wrong:
+                series.wrong = (*series.wrong[1 - WRONG_KEPT :], fingerprint)
             if series.failures >= FREE_FAILURES:
                 doublings = min(series.failures - FREE_FAILURES, 8)
                 series.not_before_ms = now_ms + min(DELAY_MS_MIN << doublings, DELAY_MS_MAX)

@@ -117,6 +117,8 @@ class Exchange:
         """Whether the header of a streamed answer was sent."""
         self._answers: deque[Iterator[str]] = deque()
         """What is left to convert, in order."""
+        self._pieces: list[str] = []
+        """The converted start of a stream's message. Clients parse each HTTP chunk by itself."""
         self._is_ending = False
         self._answer_bytes = self._written_bytes = 0
         """Of a long unary answer: its size as protobuf, and the JSON written so far."""
@@ -259,6 +261,7 @@ class Exchange:
     def _abort(self) -> None:
         """End the request with an internal error, also in the middle of its answer."""
         self._answers.clear()
+        self._pieces.clear()
         self._is_ending = self._is_reading = False
         if self._has_begun and self._writer is not None:
             if self.state is not None:
@@ -371,17 +374,18 @@ class Exchange:
         writer = self._writer
         if writer is None or writer.pending_bytes > PENDING_BYTES_MAX:
             return False
-        pieces: list[str] = []
+        self._begin(writer)
         size = 0
         while self._answers and size < PIECE_BYTES:
             piece = next(self._answers[0], None)
             if piece is None:
                 self._answers.popleft()
+                self._write_pieces(writer)
             else:
-                pieces.append(piece)
+                self._pieces.append(piece)
                 size += len(piece)
-        self._begin(writer)
-        writer.write("".join(pieces).encode())
+        if self.kind is Kind.UNARY:
+            self._write_pieces(writer)
         self._written_bytes += size
         if not self._answers:
             if not self._is_reading:
@@ -389,6 +393,11 @@ class Exchange:
             if self._is_ending:
                 self._finish()
         return True
+
+    def _write_pieces(self, writer: Http1Writer) -> None:
+        if self._pieces:
+            text, self._pieces = "".join(self._pieces), []
+            writer.write(text.encode())
 
     def unread(self) -> list[tuple[int, int, int]]:
         """Return a long answer that waits for the client, as `net.etcd.unread` asks."""
@@ -423,6 +432,7 @@ class Exchange:
         """Let go of the connection, which refers back to this."""
         self._writer = None
         self._answers.clear()
+        self._pieces.clear()
         self._body.drop()
         self._long.pop(self, None)
 

@@ -108,6 +108,24 @@ def test_a_waiter_whose_lease_is_gone_does_not_get_the_lock(world: GrpcWorld) ->
     assert client.streams[second].status == (2, "mutex: session is expired")
 
 
+@pytest.mark.parametrize("stands_again", [False, True])
+def test_a_candidate_whose_key_is_gone_does_not_lead(world: GrpcWorld, stands_again: bool) -> None:
+    client = world.connect()
+    leases(client, 1, 2, 3)
+    _, second, third = (
+        begun(client, ELECTION + "Campaign", election.CampaignRequest(name=b"e", lease=each))
+        for each in (1, 2, 3)
+    )
+    client.call("/etcdserverpb.Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=2))
+    if stands_again:
+        client.call("/etcdserverpb.KV/Put", put(b"e/2"))
+    client.call("/etcdserverpb.Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=1))
+    world.settle(32)
+    assert client.streams[second].status == (2, "election: not leader")
+    (told,) = client.streams[third].messages()
+    assert election.CampaignResponse.FromString(told).leader.key == b"e/3"
+
+
 def test_the_next_candidate_becomes_leader_and_observers_get_both(
     world: GrpcWorld,
 ) -> None:

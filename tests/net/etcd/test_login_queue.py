@@ -2,7 +2,14 @@
 
 from attrs import define, field
 
-from net.etcd.login_queue import AT_ONCE_MAX, DELAY_MS_MAX, WAITING_MAX, LoginQueue, Source
+from net.etcd.login_queue import (
+    AT_ONCE_MAX,
+    BURST_MAX,
+    DELAY_MS_MAX,
+    WAITING_MAX,
+    LoginQueue,
+    Source,
+)
 
 GUESSER, CLIENT = Source("192.0.2.1", "root"), Source("192.0.2.2", "root")
 
@@ -68,5 +75,23 @@ def test_a_right_password_lets_the_others_through() -> None:
 
 def test_more_attempts_than_may_wait_are_refused() -> None:
     queue = LoginQueue()
+    entered = [queue.enter(GUESSER, lambda: None, 0) for _ in range(BURST_MAX + 20)]
+    assert entered.count(True) == BURST_MAX + AT_ONCE_MAX
+
+
+def test_fewer_may_wait_after_wrong_passwords() -> None:
+    queue = LoginQueue()
+    for _ in range(3):
+        queue.checked(GUESSER, is_right=False, now_ms=0)
     entered = [queue.enter(GUESSER, lambda: None, 0) for _ in range(WAITING_MAX + 20)]
-    assert entered.count(True) == WAITING_MAX + AT_ONCE_MAX
+    assert entered.count(True) == WAITING_MAX
+
+
+def test_a_wrong_password_is_known_again_only_while_its_series_is_slowed() -> None:
+    queue, known = LoginQueue(), list[bool]()
+    for is_right in (False, False, False, True):
+        queue.checked(GUESSER, is_right=is_right, now_ms=0, fingerprint=7)
+        known.append(queue.is_repeated(GUESSER, 7))
+        assert not queue.is_repeated(GUESSER, 8)
+        assert not queue.is_repeated(CLIENT, 7)
+    assert known == [False, False, True, False]

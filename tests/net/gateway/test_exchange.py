@@ -24,6 +24,7 @@ class Answer:
     def __init__(self) -> None:
         self.status = 0
         self.body = b""
+        self.chunks: list[bytes] = []
         self.is_whole = False
         self.pending_bytes = 0
 
@@ -39,6 +40,7 @@ class Answer:
     def write(self, piece: bytes) -> None:
         assert self.status
         self.body += piece
+        self.chunks.append(piece)
 
     def finish(self) -> None:
         assert not self.is_whole
@@ -118,6 +120,20 @@ def test_a_long_answer_waits_for_a_client_that_does_not_read(asking: Asking) -> 
     asking.settle()
     assert len(json.loads(answer.body)["kvs"]) == 40
     assert answer.is_whole
+
+
+def test_each_message_of_a_stream_is_one_chunk(asking: Asking) -> None:
+    exchange, answer = asking.begin("/v3/watch")
+    exchange.receive(b'{"create_request":{"key":"aw=="}}')
+    asking.settle()
+    client, sizes = asking.world.connect(), [60_000, 3, 3, 21_000, 3]
+    for size in sizes:
+        client.call("/etcdserverpb.KV/Put", put(b"k", b"v" * size))
+    asking.settle()
+    asking.settle()
+    messages = [json.loads(chunk)["result"] for chunk in answer.chunks]
+    values = [event["kv"]["value"] for each in messages[1:] for event in each["events"]]
+    assert [len(each) * 3 // 4 for each in values] == sizes
 
 
 def test_a_client_that_is_lost_gets_nothing_more(asking: Asking) -> None:
