@@ -181,7 +181,10 @@ class Reader:
 
     def __init__(self, file: File) -> None:
         self._file = file
-        metas = [meta for at in self._places() if (meta := self._meta(at)) is not None]
+        # As bbolt, it searches only if the first is damaged: a value may look like a meta.
+        first = self._meta(0)
+        places = self._places() if first is None else (0, first[1])
+        metas = [meta for at in places if (meta := self._meta(at)) is not None]
         if not metas:
             raise StoreError(f"{file.path} is not a bbolt file, or both its metas are damaged")
         self.transaction, self._page_bytes, root, pages = max(metas)

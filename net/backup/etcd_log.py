@@ -33,6 +33,10 @@ _RECORD_HEAD: Final = re.compile(
     rb"\x08[\x01-\x7f]\x10[\x80-\xff]{0,4}[\x00-\x7f]\x1a([\x80-\xff]{0,8}[\x01-\x7f])"
 )
 """Type and checksum of a record, and the size of its data."""
+_TORN_ADVICE: Final = (
+    ": a sector is empty, and records follow it. After a power loss none of them was acknowledged; "
+    "then start and stop etcd once, which cuts them off"
+)
 
 
 class Log(NamedTuple):
@@ -163,7 +167,8 @@ def _checked(
         if record is None or crc != record.crc:
             if is_last and frame is found[-1] and _is_torn(frame):
                 return good, crc
-            raise StoreError(f"{path} is damaged at {frame.at}")
+            advice = _TORN_ADVICE if is_last and _is_torn(frame) else ""
+            raise StoreError(f"{path} is damaged at {frame.at}{advice}")
         good.append(record)
     return good, crc
 

@@ -99,7 +99,9 @@ class EtcdDirectory:
             opened.callback(file.close)
             self.database = Database(file)
             self.log = etcd_log.read(disk, log, self.database.index)
-            self._entries = self._committed()
+            # All count, as for a member that wins the next election: etcd acknowledges a write
+            # before its commit index is durable.
+            self._entries = self.log.entries
             known = sha256(seal.sha256_of(file, file.size_bytes()))
             for entry in self._entries:
                 known.update(entry.SerializeToString())
@@ -127,13 +129,6 @@ class EtcdDirectory:
             raise StoreError(
                 f"entry {entry.Index} of the log of {self._directory} is damaged: {broken}"
             ) from broken
-
-    def _committed(self) -> Sequence[Entry]:
-        """Return the entries that count: a member alone has committed its whole log."""
-        entries = self.log.entries
-        if len(self.member_ids) == 1:
-            return entries
-        return [entry for entry in entries if entry.Index <= self.log.commit_index]
 
     def rows(self) -> Iterator[Sequence[ChangeRow]]:
         """Yield the change rows in order, some at a time."""

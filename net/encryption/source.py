@@ -4,6 +4,7 @@ Rule: what was read is never quoted in a message, and reading is bounded in size
 in time.
 """
 
+import codecs
 import os
 import selectors
 import shlex
@@ -36,7 +37,8 @@ class KeySource:
         data = self._of_file() if self.file else self._of_command()
         if len(data) > TEXT_BYTES_MAX:
             raise KeysUnreadable(f"{origin} is longer than 64 KiB: it is not a list of keys")
-        return parse_keys(data.decode("utf-8-sig", "replace"), origin)
+        is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # From PowerShell.
+        return parse_keys(data.decode("utf-16" if is_wide else "utf-8-sig", "replace"), origin)
 
     def _of_file(self) -> bytes:
         try:

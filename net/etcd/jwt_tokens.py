@@ -11,12 +11,14 @@ import math
 import time
 from collections import OrderedDict
 from collections.abc import Callable
-from hashlib import sha256
+from hashlib import new as new_hash, sha256
 from typing import Any, NamedTuple, TypeGuard
 from warnings import filterwarnings
 
 import jwt
 from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from cryptography.x509 import load_pem_x509_certificate
 from jwt.algorithms import get_default_algorithms
 from jwt.types import Options
 from jwt.utils import base64url_decode
@@ -153,6 +155,14 @@ def _key(method: str, path: str) -> Any:  # any: each method has keys of its own
     with open(path, "rb") as file:
         data = file.read()
     try:
+        if method.startswith("HS"):
+            # As in etcd, any file is a secret. PyJWT refuses one that looks like a key, but HMAC
+            # itself replaces a secret that is longer than a block by its hash.
+            digest = new_hash(f"sha{method[2:]}", data)
+            data = digest.digest() if len(data) > digest.block_size else data
+        elif b"-----BEGIN CERTIFICATE-----" in data and b" KEY-----" not in data:
+            key = load_pem_x509_certificate(data).public_key()
+            data = key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
         return get_default_algorithms()[method].prepare_key(data)
     except (ValueError, TypeError, UnsupportedAlgorithm, jwt.InvalidKeyError) as error:
         raise JwtError(f"{path} has no key for {method}: {error}") from error

@@ -19,6 +19,9 @@ _STEPS_A_CALL: Final = 100_000
 _STEPS_A_BYTE_MAX: Final = 32
 """Instructions of SQLite's machine. One pass over the smallest rows takes about 2."""
 _CAUSE_CHARACTERS_MAX: Final = 200
+_WRITER_MS_MAX: Final = 5_000
+_WAL_MARK: Final = 19, b"\x02"
+"""Offset and value of the header's byte that says so."""
 
 
 class ForeignDatabase(Database):
@@ -27,11 +30,14 @@ class ForeignDatabase(Database):
     __slots__ = ()
 
     def __init__(self, path: str) -> None:
-        # Without a -wal no program has it open, and SQLite would create one.
-        options = "" if os.path.exists(f"{path}-wal") else "?immutable=1"
+        # In WAL mode and without a -wal no program has it open, and SQLite would create one.
+        # With a rollback journal nothing shows whether a program writes: it needs SQLite's locks.
+        is_closed = _is_in_wal_mode(path) and not os.path.exists(f"{path}-wal")
+        options = "?immutable=1" if is_closed else ""
         super().__init__(path, apsw.SQLITE_OPEN_READONLY, None, options=options)
         self._raw.config(apsw.SQLITE_DBCONFIG_ENABLE_VIEW, 0)
         self._raw.drop_modules(None)
+        self._raw.set_busy_timeout(_WRITER_MS_MAX)
         self.pragma("cell_size_check", "on")
         self.allow_work()
 
@@ -50,6 +56,12 @@ class ForeignDatabase(Database):
         with suppress(FileNotFoundError):
             size = os.path.getsize(f"{self.path}-wal")
         return size + os.path.getsize(self.path)
+
+
+def _is_in_wal_mode(path: str) -> bool:
+    offset, value = _WAL_MARK
+    with open(path, "rb") as file:
+        return os.pread(file.fileno(), 1, offset) == value
 
 
 def columns_of(database: Database, table: str) -> Mapping[str, bool]:
@@ -77,6 +89,13 @@ def foreign_errors(path: str) -> Generator[None]:
         with disk_errors(path):
             try:
                 yield
+            except apsw.ReadOnlyError as error:
+                if not os.path.exists(f"{path}-journal"):
+                    raise
+                raise StoreError(
+                    f"{path}-journal has a transaction that was cut off: start and stop the "
+                    "file's program once, which takes it back"
+                ) from error
             except (apsw.CorruptError, apsw.NotADBError, apsw.SQLError, apsw.TooBigError) as error:
                 # SQLite quotes the file's schema.
                 why = ascii(str(error)[:_CAUSE_CHARACTERS_MAX])[1:-1].replace("\\'", "'")

@@ -31,7 +31,7 @@ from server.configuration.dqlite import JOIN
 from server.configuration.flags import Flag, variable
 from server.configuration.ignored_flags import REFUSED
 from server.configuration.logs import Outputs, open_log, open_outputs
-from server.configuration.preflight import is_begun, preflight
+from server.configuration.preflight import address_of, is_begun, preflight
 from server.configuration.settings import ALL_FLAGS, ALL_SECTIONS, Settings, gather
 from server.configuration.storage_directory import adopt
 from server.configuration.text_file import read_text
@@ -125,7 +125,8 @@ def _configured(settings: Settings) -> Config:
         from server.trust.settings import configure_with_tokens
 
         return configure_with_tokens(settings)
-    return preflight(adopt(configure(settings, host=socket.gethostname()), settings))
+    config = configure(settings, host=socket.gethostname(), resolve=address_of)
+    return preflight(adopt(config, settings))
 
 
 def run_logged(config: Config, log: Logger, manager: ServiceManager | None = None) -> int:

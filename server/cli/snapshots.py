@@ -10,13 +10,15 @@ import hashlib
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
 from typing import Final, NamedTuple, NoReturn, TypeVar
 
 import click
 
 from core.model.members import Member
+from net.backup.etcd_source import LOG, EtcdDirectory
+from net.backup.etcd_v2 import may_have_v2_keys
 from net.backup.snapshot import (
     BUMP_REVISION,
     Status,
@@ -33,7 +35,7 @@ from server.cli.k8s_dqlite import readable
 from server.cli.keys import given_disk, key_options
 from server.cli.output import Advance, json_text, progress, table, tell
 from server.configuration.atomic_files import replace_file
-from server.configuration.data_directories import K8S_DQLITE, owner_of
+from server.configuration.data_directories import CERTS, K8S_DQLITE, has_etcd_database, owner_of
 from server.configuration.memory import size_text
 from server.configuration.urls import UrlError, advertised
 from server.process import identity
@@ -292,6 +294,7 @@ def restore(
         initial_cluster_token,
     )  # fmt: skip
     try:
+        cautions = list(_cautions(path, directory, bump_revision))
         revision = restore_member(
             path, member, given_disk(),
             bump_revision=bump_revision, mark_compacted=mark_compacted,
@@ -302,6 +305,31 @@ def restore(
     except OSError as fault:
         _fail("restore", f"cannot write {fault.filename or directory}: {fault.strerror}.")
     click.echo(f"Restored {path} to {directory}, revision {revision}")
+    for sentence in cautions:
+        tell("snapshot restore", sentence)
+
+
+def _cautions(path: str, directory: str, bump_revision: int) -> Iterator[str]:
+    """Yield what a restore cannot see to by itself."""
+    if has_etcd_database(path):
+        with closing(EtcdDirectory(RealDisk(), path)) as source:
+            count = len(source.member_ids)
+        if count > 1:
+            yield (
+                f"{path} belongs to one of {count} members, and others may have newer data: use "
+                "the one for which trine snapshot status shows the highest term, then index."
+            )
+        if may_have_v2_keys(path, os.path.join(path, LOG)):
+            yield "Keys of etcd's v2 API were not restored: Trine does not serve that API."
+    if bump_revision:
+        yield (
+            "If clients use this cluster and you restore again, give --bump-revision "
+            f"{bump_revision + BUMP_REVISION}: else the revision may go back."
+        )
+    yield (
+        f"A snapshot has no certificates. If the old data directory has {CERTS}, copy that folder "
+        f"into {directory} before the start: without it the member serves without TLS."
+    )
 
 
 class NewMember(NamedTuple):

@@ -40,6 +40,14 @@ def authentication(read: Reader) -> Authentication:
     )
 
 
+def auth_notices(read: Reader) -> tuple[Notice, ...]:
+    """Return etcd's warnings about settings of users that have no effect."""
+    names = {word.partition("=")[0] for word in read.text("auth-token").split(",")[1:]}
+    if unknown := ",".join(sorted(names - _OPTIONS)):
+        return (Notice("unknown JWT options", {"keys": unknown}), *cost_notice(read))
+    return cost_notice(read)
+
+
 def cost_notice(read: Reader) -> tuple[Notice, ...]:
     """Return etcd's warning about a cost that bcrypt does not have."""
     cost = read.number("bcrypt-cost", least=0, most=_INT64_MOST)
@@ -60,7 +68,7 @@ def _signed(read: Reader) -> JwtSettings | None:
         return None
     options = dict(word.split("=", 1) for word in words if "=" in word)
     method, ttl_s = options.get("sign-method", ""), _seconds(options.get("ttl", "5m"))
-    if kind != "jwt" or len(options) != len(words) or not _OPTIONS.issuperset(options):
+    if kind != "jwt" or len(options) != len(words):
         read.wrong(
             "auth-token",
             'write "simple", or "jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m"',

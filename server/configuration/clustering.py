@@ -11,7 +11,7 @@ peer port closed, and a member of a larger cluster does not start.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
 from typing import Final, TypedDict
 
@@ -167,13 +167,20 @@ def _initial_cluster(
         is_existing = read.text("initial-cluster-state") == "existing"
         faults += [
             f"{setting.origin}: {fault}."
-            for fault in _mismatches(members, name, advertise, is_existing=is_existing)
+            for fault in _mismatches(
+                members, name, advertise, read.resolve, is_existing=is_existing
+            )
         ]
     return members, tuple(faults)
 
 
 def _mismatches(
-    members: Sequence[PeerMember], name: str, advertise: tuple[str, ...], *, is_existing: bool
+    members: Sequence[PeerMember],
+    name: str,
+    advertise: tuple[str, ...],
+    resolve: Callable[[str], str],
+    *,
+    is_existing: bool,
 ) -> Iterator[str]:
     """Yield etcd's errors for a list of members, in its order."""
     text = ",".join(sorted(f"{one.name}={url}" for one in members for url in one.peer_urls))
@@ -187,7 +194,7 @@ def _mismatches(
             f"add {name}=URL, or give --name as it stands there"
         )
         return
-    if not is_existing and set(mine.peer_urls) != set(advertise):
+    if not is_existing and not _are_same(mine.peer_urls, advertise, resolve):
         given = ",".join(advertise)
         absent = [f"{name}={url}" for url in mine.peer_urls if url not in advertise]
         if absent:
@@ -205,6 +212,17 @@ def _mismatches(
     all_urls = [url for one in members for url in one.peer_urls]
     if len(set(all_urls)) < len(all_urls):
         yield f"initial cluster {text} has duplicate url; each member has URLs of its own"
+
+
+def _are_same(listed: Sequence[str], own: Sequence[str], resolve: Callable[[str], str]) -> bool:
+    """Whether two lists name the same URLs. As in etcd, hosts are resolved if the texts differ."""
+
+    def resolved(urls: Sequence[str]) -> set[tuple[str, str, str]]:
+        parts = (url.partition("://") for url in urls)
+        places = ((scheme, *place.rpartition(":")[::2]) for scheme, _, place in parts)
+        return {(scheme, resolve(host.strip("[]")), port) for scheme, host, port in places}
+
+    return set(listed) == set(own) or resolved(listed) == resolved(own)
 
 
 def is_local(url: ListenUrl) -> bool:
@@ -238,7 +256,8 @@ def _peer_port(
         else:
             secure = attrs.evolve(url, scheme="https")
             why = f"members on other machines are reached by TLS only; write {secure} and give " \
-                "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file"  # fmt: skip
+                "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file; or, on a network " \
+                "that only members reach, --peer-plaintext"  # fmt: skip
         if has_peers:
             read.wrong("listen-peer-urls", f"{url}: {why}")
         else:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os.path
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 import attrs
@@ -19,9 +19,10 @@ from net.observe import duration
 from net.observe.excerpts import excerpt
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
-from server.configuration.authentication import Authentication, authentication, cost_notice
+from server.configuration.authentication import Authentication, auth_notices, authentication
 from server.configuration.backups import BackupSettings, backup_settings
 from server.configuration.clustering import Joined, Joining, PeerMember, peering
+from server.configuration.data_directories import TRINE, owner_of
 from server.configuration.encryption import Encryption, encryption
 from server.configuration.flags import Flag
 from server.configuration.ignored_flags import IN_EFFECT, REFUSED
@@ -29,7 +30,7 @@ from server.configuration.logs import LogSettings, read_log_settings
 from server.configuration.numbers import whole
 from server.configuration.parsing import Reader, value_of
 from server.configuration.settings import Notice, Settings, flag_of
-from server.configuration.transport import client_tls
+from server.configuration.transport import cipher_notices, client_tls
 from server.configuration.urls import UrlError, is_everywhere, listening
 from server.http.access import Access
 
@@ -169,12 +170,13 @@ class Config:
         return "pysyncobj" if self.has_library_decide else "own"
 
 
-def configure(settings: Settings, *, host: str) -> Config:
+def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = str) -> Config:
     """Return the configuration for the settings. Raises ConfigError.
 
     `host` is the name of this machine, advertised by a member that listens on all interfaces.
+    `resolve` gives the address of a host name; by default names are compared as they are.
     """
-    read = Reader(settings)
+    read = Reader(settings, resolve=resolve)
     _check_refused(read)
     name = _name(read)
     data_dir = _data_dir(read, name)
@@ -221,7 +223,7 @@ def configure(settings: Settings, *, host: str) -> Config:
         has_gateway=read.truth("enable-grpc-gateway"),
         access=Access(read.items("cors"), read.items("host-whitelist")),
         logging=read_log_settings(read),
-        notices=(*_notices(settings, read, listen_client), *peer_notices, *cost_notice(read)),
+        notices=(*_notices(settings, read, listen_client), *peer_notices, *auth_notices(read)),
     )
     if read.faults:
         raise ConfigError(read.faults)
@@ -242,7 +244,8 @@ def _check_refused(read: Reader) -> None:
 
 
 def _notices(settings: Settings, read: Reader, listen: Sequence[ListenUrl]) -> tuple[Notice, ...]:
-    return (*settings.notices, *_inert_notices(settings), *_tls_notices(read, listen))
+    tls = (*_tls_notices(read, listen), *cipher_notices(read))
+    return (*settings.notices, *_inert_notices(settings), *tls)
 
 
 def _inert_notices(settings: Settings) -> tuple[Notice, ...]:
@@ -294,6 +297,9 @@ def _data_dir(read: Reader, name: str) -> str:
     data_dir = read.text("data-dir").replace("${name}", name)
     if not data_dir:
         read.wrong("data-dir", "name a directory")
+    is_default = read.given("data-dir") is None and owner_of(data_dir) is None
+    if is_default and owner_of(of_etcd := f"{name}.etcd") in ("etcd", TRINE):
+        return of_etcd  # etcd's default: beside it a member would serve an empty store.
     return data_dir
 
 

@@ -2,7 +2,7 @@
 
 Rule: this file finds the text and the line of each setting, and does not interpret it. Every scalar
 is read as the text in the file (`no` is not converted to false, nor `1e3` to a number). An unknown
-or repeated key is an error that names its line.
+key with a value, or a key with two values, is an error that names its line.
 
 As in etcd, the blocks `client-transport-security` and `peer-transport-security` contain the TLS
 settings for clients and for peers, and `socket-options` and `discovery-config` the flags with these
@@ -11,10 +11,11 @@ prefixes. Durations are whole nanoseconds, as in etcd, or Go's text.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 import yaml
+from attrs import define, field
 
 from net.observe.excerpts import excerpt
 from server.configuration.arguments import ConfigFileError, Setting, shown
@@ -54,12 +55,23 @@ _BLOCKS: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "discovery-config": {"token": "discovery-token", "endpoints": "discovery-endpoints"},
 }
+_DROPPED: Final = frozenset(
+    {"ca-file", "log-output", "log-package-levels", "peer-client-cert-auth"}
+)
+"""Keys of etcd 3.3's sample that etcd ignores today, at least where Trine does not know them."""
+_FAULTS_MAX: Final = 20
 _UNSET: Final = ("", "~", "null")
 _ORIGIN_CHARACTERS_MAX: Final = 400
 
 
-def read_config_file(text: str, path: str, flags: Mapping[str, Flag]) -> dict[str, Setting]:
-    """Return the settings a configuration file gives, by name. Raises ConfigFileError."""
+def read_config_file(
+    text: str, path: str, flags: Mapping[str, Flag], *, skipped: list[str] | None = None
+) -> dict[str, Setting]:
+    """Return the settings a configuration file gives, by name.
+
+    `skipped` gets the name and line of each key that has no effect. Raises ConfigFileError, with a
+    line for each fault.
+    """
     try:
         root = document(text, path)
     except TextFileError as fault:
@@ -68,30 +80,60 @@ def read_config_file(text: str, path: str, flags: Mapping[str, Flag]) -> dict[st
         return {}
     if not isinstance(root, yaml.MappingNode):
         raise ConfigFileError(f"{path} contains no settings: write one a line, as name: value.")
-    settings: dict[str, Setting] = {}
-    for name, node in _entries(root, path):
-        names = _BLOCKS.get(name)
-        if names is None:
-            _add(settings, name, node, path, known=flags)
-            continue
-        if not isinstance(node, yaml.MappingNode):
-            raise ConfigFileError(f"{_place(path, node)}: {name} needs settings below it.")
-        for inner, inner_node in _entries(node, path):
-            if inner not in names:
-                raise ConfigFileError(_unknown(inner, names, path, inner_node))
-            _add(settings, names[inner], inner_node, path, known=flags)
-    return settings
+    reading = _Reading(path, flags, [] if skipped is None else skipped)
+    reading.read(root, {name: name for name in flags if name != "config-file"}, is_top=True)
+    if reading.faults:
+        raise ConfigFileError("\n".join(reading.faults[:_FAULTS_MAX]))
+    return reading.settings
 
 
-def _entries(mapping: yaml.MappingNode, path: str) -> Iterator[tuple[str, yaml.Node]]:
-    seen: set[str] = set()
-    for key, value in mapping.value:
-        if not isinstance(key, yaml.ScalarNode):
-            raise ConfigFileError(f"{_place(path, key)}: the name of a setting must be text.")
-        if key.value in seen:
-            raise ConfigFileError(f"{_place(path, key)}: {excerpt(key.value)} is given twice.")
-        seen.add(key.value)
-        yield key.value, value
+@define
+class _Reading:
+    """The settings and the faults of one file."""
+
+    path: str
+    flags: Mapping[str, Flag]
+    skipped: list[str]
+    settings: dict[str, Setting] = field(factory=dict[str, Setting])
+    faults: list[str] = field(factory=list[str])
+
+    def read(self, mapping: yaml.MappingNode, names: Mapping[str, str], *, is_top: bool) -> None:
+        """Read the file or one block, whose keys stand for the flags in `names`."""
+        seen: dict[str, yaml.Node] = {}
+        for key, node in mapping.value:
+            if len(self.faults) >= _FAULTS_MAX:
+                return
+            place = _place(self.path, key)
+            if not isinstance(key, yaml.ScalarNode):
+                self.faults.append(f"{place}: the name of a setting must be text.")
+            elif key.value not in seen:
+                seen[key.value] = node
+                try:
+                    self._read_entry(key.value, node, names, is_top=is_top)
+                except ConfigFileError as fault:
+                    self.faults.append(str(fault))
+            elif not isinstance(node, yaml.ScalarNode) or node.value != seen[key.value].value:
+                self.faults.append(f"{place}: {excerpt(key.value)} is given twice.")
+
+    def _read_entry(
+        self, name: str, node: yaml.Node, names: Mapping[str, str], *, is_top: bool
+    ) -> None:
+        if is_top and name in _BLOCKS:
+            if isinstance(node, yaml.MappingNode):
+                self.read(node, _BLOCKS[name], is_top=False)
+            elif not _is_unset(node):
+                raise ConfigFileError(f"{_place(self.path, node)}: {name} needs settings below it.")
+        elif name in names:
+            _add(self.settings, names[name], node, self.path, flag=self.flags[names[name]])
+        elif name in _DROPPED or _is_unset(node):
+            self.skipped.append(f"{excerpt(name)} ({_place(self.path, node)})")
+        else:
+            raise ConfigFileError(_unknown(name, self.flags if is_top else names, self.path, node))
+
+
+def _is_unset(node: yaml.Node) -> bool:
+    is_plain = isinstance(node, yaml.ScalarNode) and node.style is None
+    return is_plain and node.value.lower() in _UNSET
 
 
 def _add(
@@ -100,19 +142,15 @@ def _add(
     node: yaml.Node,
     path: str,
     *,
-    known: Mapping[str, Flag],
+    flag: Flag,
 ) -> None:
-    flag = known.get(name)
-    if flag is None or name == "config-file":
-        raise ConfigFileError(_unknown(name, known, path, node))
     if isinstance(node, yaml.SequenceNode):
         items = [item for item in node.value if isinstance(item, yaml.ScalarNode)]
         if len(items) != len(node.value):
             raise ConfigFileError(f"{_place(path, node)}: {name} must be a list of plain values.")
         text = ",".join(item.value for item in items)
     elif isinstance(node, yaml.ScalarNode):
-        is_plain = node.style is None
-        if is_plain and node.value.lower() in _UNSET:
+        if _is_unset(node):
             return
         text = _as_flag_text(node.value, flag)
     else:

@@ -52,6 +52,8 @@ class Reader:
 
     settings: Settings
     faults: list[str] = attrs.field(factory=list[str])
+    resolve: Callable[[str], str] = attrs.field(default=str, kw_only=True)
+    """Gives the address of a host name."""
 
     def given(self, name: str) -> Setting | None:
         """Return the setting given under any of its names; two names at once are an error."""

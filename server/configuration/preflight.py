@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import socket
 import stat
 from collections.abc import Iterator
 from typing import Final
@@ -60,6 +61,14 @@ def preflight(config: Config) -> Config:
         raise ConfigError(faults)
     notices = (*checked.notices, *_open_to_others(config), *key_file_notices(config.encryption))
     return attrs.evolve(checked, notices=(*notices, *authority_notices(config)))
+
+
+def address_of(host: str) -> str:
+    """Return a host's address, that of IPv4 if it has both, as Go does; without one, its name."""
+    try:
+        return str(min(socket.getaddrinfo(host, None, type=socket.SOCK_STREAM))[4][0])
+    except (OSError, ValueError):
+        return host
 
 
 def is_begun(data_dir: str) -> bool:
@@ -178,6 +187,13 @@ def _directories(config: Config) -> Iterator[str]:
         yield (
             f"--data-dir={config.data_dir}: data is being moved into it, or was until that broke "
             "off. Let trine move end, or take the move back with: trine move --abort."
+        )
+    elif owner == "etcd" and owner_of(config.data_dir) == TRINE:
+        yield (
+            f"--data-dir={config.data_dir}: etcd was started in this directory, and has a store of "
+            "its own there. Trine's data is whole. To go on with it, move "
+            f"{os.path.join(config.data_dir, 'member')} away; what clients wrote to etcd is only "
+            "in that folder."
         )
     elif owner is not None:
         yield (

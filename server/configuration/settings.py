@@ -12,6 +12,7 @@ from typing import Final
 
 import attrs
 
+from net.observe.excerpts import excerpt
 from server.configuration.arguments import ConfigFileError, Setting, shown
 from server.configuration.flags import SECTIONS, Flag, by_name, nearest, variable
 from server.configuration.ignored_flags import INERT_SECTIONS, REFUSED_SECTION
@@ -19,6 +20,7 @@ from server.configuration.text_file import TextFileError
 
 ALL_SECTIONS: Final = (*SECTIONS, *INERT_SECTIONS, REFUSED_SECTION)
 ALL_FLAGS: Final = by_name(flag for section in ALL_SECTIONS for flag in section.flags)
+_SKIPPED_CHARACTERS_MAX: Final = 2_000
 
 
 @attrs.frozen
@@ -59,7 +61,8 @@ def gather(
     # Imported here, so that a start without a configuration file does not wait for PyYAML.
     from server.configuration.config_file import read_config_file
 
-    settings = read_config_file(text, file.text, ALL_FLAGS)
+    skipped: list[str] = []
+    settings = read_config_file(text, file.text, ALL_FLAGS, skipped=skipped)
     beside = {**from_environment, **arguments}
     if "join" in beside:
         # A member that ignored its token would found a cluster of its own.
@@ -74,6 +77,9 @@ def gather(
         for name, setting in ignored
         if name != "config-file"
     )
+    if skipped:
+        keys = {"settings": excerpt(", ".join(skipped), _SKIPPED_CHARACTERS_MAX)}
+        notices += (Notice("settings without effect, as in etcd: remove them", keys),)
     if not settings:
         fields = {"config_file": file.text}
         notices += (Notice("the configuration file is empty: using all defaults", fields),)

@@ -12,8 +12,9 @@ from typing import Final
 
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
-from server.configuration.ciphers import OPENSSL_NAMES, TLS13_NAMES
+from server.configuration.ciphers import BROKEN_NAMES, OPENSSL_NAMES, TLS13_NAMES
 from server.configuration.parsing import Reader
+from server.configuration.settings import Notice
 
 _TLS_VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 
@@ -82,11 +83,20 @@ def _versions(read: Reader) -> tuple[ssl.TLSVersion, ssl.TLSVersion | None]:
     return _TLS_VERSIONS[minimum], _TLS_VERSIONS[maximum] if maximum else None
 
 
+def cipher_notices(read: Reader) -> tuple[Notice, ...]:
+    """Return a warning about suites that are left out."""
+    broken = ",".join(each for each in read.items("cipher-suites") if each in BROKEN_NAMES)
+    return (Notice("insecure cipher suites are left out", {"suites": broken}),) if broken else ()
+
+
 def _ciphers(read: Reader) -> str | None:
     suites = read.items("cipher-suites")
     known = [OPENSSL_NAMES[suite] for suite in suites if suite in OPENSSL_NAMES]
     for suite in suites:
-        if suite not in OPENSSL_NAMES and suite not in TLS13_NAMES:
+        if suite in BROKEN_NAMES:
+            if not known:
+                read.wrong("cipher-suites", f'"{suite}" is insecure: name a suite with AES too')
+        elif suite not in OPENSSL_NAMES and suite not in TLS13_NAMES:
             read.wrong("cipher-suites", f'no such suite: "{suite}"')
     if known and read.text("tls-min-version") == "TLS1.3":
         read.wrong("cipher-suites", "TLS 1.3 suites cannot be chosen: remove this flag or TLS1.3")

@@ -26,7 +26,7 @@ from server.cli.output import say, tell
 from server.cli.snapshots import SnapshotBroken
 from server.configuration.arguments import ArgumentError, ConfigFileError, read_arguments
 from server.configuration.config import Config, ConfigError, configure
-from server.configuration.preflight import preflight
+from server.configuration.preflight import address_of, preflight
 from server.configuration.settings import ALL_FLAGS, gather
 from server.configuration.text_file import read_text
 from server.move.live_move import LiveMove, lift
@@ -188,7 +188,7 @@ def _config(data_dir: str, flags: tuple[str, ...]) -> Config:
     try:
         given = read_arguments([f"--data-dir={data_dir}", *flags], ALL_FLAGS)
         settings = gather(given, os.environ, read_text)
-        config = preflight(configure(settings, host=socket.gethostname()))
+        config = preflight(configure(settings, host=socket.gethostname(), resolve=address_of))
     except ConfigError as fault:
         raise click.UsageError(" ".join(fault.sentences)) from fault
     except (ArgumentError, ConfigFileError) as fault:

@@ -38,6 +38,7 @@ from server.configuration.config import Config
 from server.configuration.data_directories import has_etcd_database
 from server.http.control import listen_control
 from server.process.monitor import MemberMonitor
+from server.process.neighbours import bar_etcd
 from server.process.peering import (
     founding,
     has_peers,
@@ -219,11 +220,13 @@ class OsPlatform:
                 election_timeout_ms=config.election_ms,
                 are_members_fixed=False,
             )
-        return open_member(
+        opened = open_member(
             self.directory(config), node, metrics, log,
             identity=identity, founders=founders, engine=engine, bits=self.bits,
             successor=config.successor or 0, clock_us=self.now_us,
         )  # fmt: skip
+        bar_etcd(config.data_dir, log)
+        return opened
 
     def peers(
         self, config: Config, opened: Opened, maintenance: Maintenance, log: Logger

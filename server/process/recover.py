@@ -62,6 +62,7 @@ from net.store.meta import (
     read as read_meta,
 )
 from net.store.store import Store
+from server.configuration.settings import flag_of
 from server.encryption.directory import (
     ENCRYPTED_TEXT,
     FORMAT as FORMAT,
@@ -453,7 +454,8 @@ def _founders(store: Store, listed: Sequence[Member]) -> Sequence[Member]:
     """Return the first members of the cluster: those of a restore, or those that the flags list.
 
     As in etcd, the members of a restore override the flags: otherwise members with different flags
-    would each found their own cluster. For a member restored alone the flags may give newer URLs.
+    would each found their own cluster. For a member restored alone the flags may give newer URLs;
+    their default does not.
     """
     if store.meta.notes.get(JOURNAL_NOTE) != JOURNAL_BEGINS:
         return listed
@@ -462,6 +464,8 @@ def _founders(store: Store, listed: Sequence[Member]) -> Sequence[Member]:
         return restored
     if len(restored) == 1 < len(listed):
         return [each for each in listed if each.name == restored[0].name] or restored
+    if restored and listed[0].peer_urls == (flag_of("initial-advertise-peer-urls").default,):
+        return [listed[0]._replace(peer_urls=restored[0].peer_urls)]
     return listed
 
 

@@ -17,6 +17,7 @@ from typing import Final
 from core.model.members import from_rows
 from net.backup.bbolt import Reader
 from net.backup.etcd_source import DATABASE, LOG, EtcdDirectory
+from net.backup.etcd_v2 import may_have_v2_keys
 from net.backup.snapshot import meta_of, write_store
 from net.disk import Disk, RealDisk, RealLock, hold
 from net.event_loop.founding import to_pack
@@ -73,8 +74,10 @@ def _transaction(data: str) -> int:
 def _copy(data: str, wal_dir: str, log: Logger, disk: Disk) -> None:
     usual = os.path.join(data, LOG)
     work = os.path.join(data, _WORK)
-    source = EtcdDirectory(disk, data, usual if os.path.isdir(usual) else wal_dir)
+    log_dir = usual if os.path.isdir(usual) else wal_dir
+    source = EtcdDirectory(disk, data, log_dir)
     try:
+        has_v2 = may_have_v2_keys(data, log_dir)
         members, _ = from_rows(source.database.members())
         if len(source.member_ids) > 1:
             raise RefusedToStartError(
@@ -111,3 +114,6 @@ def _copy(data: str, wal_dir: str, log: Logger, disk: Disk) -> None:
         cluster=f"{made.cluster_id:x}",
         way_back="trine snapshot save backup.db, then etcdutl snapshot restore backup.db",
     )
+    if has_v2:
+        log.warn("clients have used etcd's v2 API, which Trine does not serve: those keys are only "
+                 "in etcd's files, so do not delete them", data_dir=data)  # fmt: skip

@@ -1,18 +1,22 @@
 """`trine serve` continues in the directory of a single etcd that was killed, with all its data."""
 
 import subprocess
+import urllib.request
+from contextlib import closing
 from hashlib import sha256
 from pathlib import Path
 from random import Random
 
 import pytest
 
+from net.backup.etcd_v2 import may_have_v2_keys
 from net.pb import rpc_pb2 as pb
 from tests.differential.endpoint import Endpoint
 from tests.moving.etcds import etcd
 from tests.moving.everything import at_endpoint, difference
 from tests.moving.test_in import SELDOM, binary as binary, loaded, write
 from tests.released.observing import hash_of
+from tests.support.command import trine as command
 from tests.support.members import (
     Member,
     NotReadyError,
@@ -20,6 +24,7 @@ from tests.support.members import (
     trine,
     trine_with_peers,
 )
+from tests.support.programs import OLD_ETCD
 
 pytestmark = pytest.mark.peer
 
@@ -96,3 +101,40 @@ def test_a_member_of_several_is_not_taken_over(binary: Path, tmp_path: Path) -> 
     with pytest.raises(NotReadyError, match="belongs to an etcd cluster of 2 members"):
         trine(data).start()
     assert not (data / "format").exists()
+
+
+def test_the_last_write_of_a_member_of_several_is_restored(binary: Path, tmp_path: Path) -> None:
+    data = tmp_path / "data"
+    with running(etcd(binary, data, *SELDOM)) as old, closing(Endpoint(old.endpoint)) as endpoint:
+        endpoint.call(
+            "MemberAdd", pb.MemberAddRequest(peerURLs=["http://127.0.0.9:1"], isLearner=True)
+        )
+        acknowledged = endpoint.call("Put", pb.PutRequest(key=b"last")).header.revision
+    told = command("snapshot", "restore", str(data), f"--data-dir={tmp_path}/new")
+    assert told.out.endswith(f"revision {acknowledged}\n")
+    assert "belongs to one of 2 members, and others may have newer data" in told.err
+
+
+def test_the_peer_url_stays_and_keys_of_the_second_api_are_named(tmp_path: Path) -> None:
+    data = tmp_path / "data"
+    with running(etcd(OLD_ETCD.path(), data, "--enable-v2")) as old:
+        assert not may_have_v2_keys(str(data), str(data / "member/wal"))
+        put = urllib.request.Request(f"http://{old.endpoint}/v2/keys/a", b"value=x", method="PUT")
+        urllib.request.urlopen(put).close()
+        with closing(Endpoint(old.endpoint)) as endpoint:
+            (before,) = endpoint.call("MemberList", pb.MemberListRequest()).members
+    with running(trine(data)) as new, closing(Endpoint(new.endpoint)) as endpoint:
+        (after,) = endpoint.call("MemberList", pb.MemberListRequest()).members
+    assert after.peerURLs == before.peerURLs
+    assert "clients have used etcd's v2 API" in new.log_text()
+
+
+def test_etcd_does_not_start_in_a_directory_of_trine(binary: Path, tmp_path: Path) -> None:
+    own = trine(tmp_path / "data")
+    with running(own):
+        write(own, Random(4), 5)
+        hashed = hash_of(own.endpoint)
+    with pytest.raises(NotReadyError, match="not a directory"):
+        etcd(binary, tmp_path / "data").start()
+    with running(own):
+        assert hash_of(own.endpoint) == hashed

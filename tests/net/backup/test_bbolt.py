@@ -1,11 +1,13 @@
 """A file of bbolt pages can be read back, by bbolt too; a damaged file is refused."""
 
+import struct
 import subprocess
 from pathlib import Path
 from random import Random
 
 import pytest
 
+from net.backup import bbolt
 from net.backup.bbolt import PAGE_BYTES, Reader, Writer
 from net.disk import RealDisk
 from net.store.errors import StoreError
@@ -115,3 +117,15 @@ def test_a_cut_file_is_refused(tmp_path: Path) -> None:
     path.write_bytes(path.read_bytes()[:-1])
     with pytest.raises(StoreError, match=f"is cut short: {size - 1} bytes of {size}"):
         read(path)
+
+
+@pytest.mark.parametrize("page_bytes", [PAGE_BYTES, 16_384])
+def test_a_value_that_looks_like_a_meta_is_only_a_value(tmp_path: Path, page_bytes: int) -> None:
+    path, plain = tmp_path / "file.db", b"v" * 30_000
+    written(path, {b"a": [(b"k", plain)]})
+    data = path.read_bytes()
+    at = 16_384 + 16 - data.index(plain)
+    meta = struct.pack("<4I5Q", bbolt.MAGIC, 2, page_bytes, 0, 3, 0, 2, 4, 99)
+    value = (plain[:at] + meta + struct.pack("<Q", bbolt._fnv(meta))).ljust(len(plain), b"v")
+    path.write_bytes(data.replace(plain, value))
+    assert read(path) == {b"a": [(b"k", value)]}

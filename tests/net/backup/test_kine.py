@@ -1,5 +1,6 @@
 """kine's table is converted to the history that its clients saw."""
 
+import shutil
 import sqlite3
 from collections.abc import Sequence
 from contextlib import closing
@@ -15,6 +16,7 @@ from net.backup.kine import Kine
 from net.backup.opening import open_source
 from net.backup.source import OvertakenError
 from net.disk import RealDisk
+from net.store.errors import StoreError
 
 TABLE = (
     "CREATE TABLE kine(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT, created INTEGER,"
@@ -117,3 +119,17 @@ def test_a_compaction_of_rows_that_were_not_read_overtakes(tmp_path: Path) -> No
         database.commit()
     with pytest.raises(OvertakenError, match="compacted at revision 4, before its changes since 4"):
         list(followed.later())
+
+
+def test_a_rollback_journal_is_never_passed_over(tmp_path: Path) -> None:
+    (tmp_path / "killed").mkdir()
+    with closing(written(tmp_path / "state.db", ROWS)) as database:
+        database.execute("PRAGMA cache_size = 1")
+        database.execute("UPDATE kine SET value = zeroblob(20000)")
+        for name in ("state.db", "state.db-journal"):
+            shutil.copy(tmp_path / name, tmp_path / "killed")
+    with pytest.raises(StoreError, match="db-journal has a transaction that was cut off"):
+        loaded(tmp_path / "killed/state.db")
+    with closing(sqlite3.connect(tmp_path / "killed/state.db")) as database:
+        database.execute("SELECT 1 FROM kine")
+    assert shown(loaded(tmp_path / "killed/state.db"), 9) == shown(loaded(tmp_path / "state.db"), 9)

@@ -45,3 +45,8 @@ def test_a_command_without_keys_is_refused_with_the_reason(command: str, told: s
 def test_a_command_that_hangs_is_ended() -> None:
     with pytest.raises(KeysUnreadable, match="did not end within"):
         KeySource(command="sleep 600", timeout_s=0.05).read()
+
+
+def test_a_file_that_powershell_wrote_gives_its_keys(tmp_path: Path) -> None:
+    (tmp_path / "keys").write_text(NEW.line(), "utf-16", newline="\r\n")
+    assert KeySource(str(tmp_path / "keys")).read() == [NEW]

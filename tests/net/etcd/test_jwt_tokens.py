@@ -1,5 +1,6 @@
 """JSON Web Tokens: etcd's claims, every method, and each reason to refuse one."""
 
+import hmac
 from pathlib import Path
 
 import jwt
@@ -15,6 +16,7 @@ from cryptography.hazmat.primitives.serialization import (
 from core.auth.permissions import Identity
 from net.etcd.jwt_settings import METHODS, JwtSettings
 from net.etcd.jwt_tokens import VERIFY_ONLY, JwtError, JwtTokens
+from tests.support.certificates import Authority
 
 NOW_S = 1_000_000.0
 RSA = rsa.generate_private_key(65537, 2048)
@@ -147,3 +149,21 @@ def test_a_deep_header_is_refused_before_it_is_parsed(header, tmp_path, monkeypa
 def test_signed_claims_fit_a_command_or_are_refused(claims, identity, tmp_path) -> None:
     text = jwt.api_jws.PyJWS().encode(f'{{"username":{claims}}}'.encode(), SHARED, "HS256")
     assert JwtTokens(settings(tmp_path, "HS256"), Clock()).identity(text) == identity
+
+
+def test_a_certificate_serves_as_the_public_key(tmp_path: Path) -> None:
+    files = Authority(tmp_path, "ca").issue("signer", "127.0.0.1")
+    text = JwtTokens(JwtSettings("ES256", "", files.key_file), Clock()).sign("ann", 7)
+    assert isinstance(text, str)
+    reader = JwtTokens(JwtSettings("ES256", files.cert_file, ""), Clock())
+    assert reader.identity(text) == Identity("ann", 7)
+
+
+@pytest.mark.parametrize("bits", [256, 384, 512])
+def test_a_key_file_serves_as_a_shared_secret_with_all_its_bytes(tmp_path: Path, bits: int) -> None:
+    path = settings(tmp_path, "RS256").private_key_file
+    text = JwtTokens(JwtSettings(f"HS{bits}", "", path), Clock()).sign("ann", 7)
+    assert isinstance(text, str)
+    signed, _, signature = text.encode().rpartition(b".")
+    expected = hmac.digest(Path(path).read_bytes(), signed, f"sha{bits}")
+    assert jwt.utils.base64url_decode(signature) == expected

@@ -118,7 +118,10 @@ def test_status_refuses_a_damaged_snapshot(tmp_path: Path) -> None:
 def test_restore_begins_a_cluster_far_above_the_old_revisions(tmp_path: Path) -> None:
     path, target = backup(tmp_path), tmp_path / "new"
     told = trine("snapshot", "restore", str(path), f"--data-dir={target}")
-    assert told == Told(0, f"Restored {path} to {target}, revision 1000000002\n", "")
+    assert (told.code, told.out) == (0, f"Restored {path} to {target}, revision 1000000002\n")
+    again, certificates = told.err.splitlines()
+    assert "you restore again, give --bump-revision 2000000000" in again
+    assert f"trine-certs, copy that folder into {target} before the start" in certificates
     with closing(Store.open(RealDisk(), str(target), generation=1)) as store:
         facts = store.meta
     member = member_id(["http://localhost:2380"], "etcd-cluster")
@@ -190,7 +193,8 @@ def test_restore_takes_the_copied_store_of_a_stopped_member(tmp_path: Path) -> N
     assert "accepts it with --skip-hash-check" in trine(*args).err
     shutil.rmtree(tmp_path / "new")
     told = trine(*args, "--skip-hash-check", "--initial-memory-map-size=1")
-    assert told == Told(0, f"Restored {copied} to {tmp_path}/new, revision 1000000002\n", "")
+    assert told.code == 0
+    assert told.out == f"Restored {copied} to {tmp_path}/new, revision 1000000002\n"
 
 
 def test_restore_without_a_hash_takes_nothing_but_whole_stores(tmp_path: Path) -> None:

@@ -82,7 +82,8 @@ def test_a_lone_member_keeps_a_peer_port_closed_that_strangers_could_use() -> No
     config = configured(f"--listen-peer-urls={url}", f"--initial-advertise-peer-urls={url}")
     why = (
         "members on other machines are reached by TLS only; write https://10.0.0.5:2380 and give "
-        "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file"
+        "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file; or, on a network that only "
+        "members reach, --peer-plaintext"
     )
     assert config.listen_peer == ()
     message = "the peer port is closed: other members cannot connect"
@@ -99,7 +100,7 @@ def test_members_in_company_must_not_talk_in_plain_text_beyond_their_machine() -
     assert faults(*args) == (
         f"--listen-peer-urls={url}: {url}: members on other machines are reached by TLS only; "
         "write https://10.0.0.5:2380 and give --peer-cert-file, --peer-key-file and "
-        "--peer-trusted-ca-file.",
+        "--peer-trusted-ca-file; or, on a network that only members reach, --peer-plaintext.",
     )
     asked_for = configured(*args, "--peer-plaintext")
     assert asked_for.listen_peer == (ListenUrl("http", host="10.0.0.5", port=2380),)

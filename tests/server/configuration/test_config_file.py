@@ -111,3 +111,23 @@ def test_what_is_no_yaml_is_refused_in_one_line() -> None:
 
 def test_a_file_cannot_make_objects() -> None:
     assert read('name: !!python/object/apply:os.system ["true"]') == {"name": "true"}
+
+
+def test_leftovers_of_an_old_sample_are_skipped_and_named() -> None:
+    text = (
+        "log-output: default\nunheard-of:\nname: a\nname: a\nsocket-options:\n# reuse-port: true\n"
+        "peer-transport-security:\n  peer-client-cert-auth: false\n  ca-file:\n"
+    )
+    skipped: list[str] = []
+    assert list(read_config_file(text, "c.yml", ALL_FLAGS, skipped=skipped)) == ["name"]
+    assert skipped == [
+        "log-output (c.yml line 1)", "unheard-of (c.yml line 2)",
+        "peer-client-cert-auth (c.yml line 8)", "ca-file (c.yml line 9)",
+    ]  # fmt: skip
+
+
+def test_all_faults_are_told_at_once() -> None:
+    with pytest.raises(ConfigFileError) as caught:
+        read("zzz: 1\nname: {a: b}\nsocket-options:\n  yyy: 2\n")
+    places = [line.partition(":")[0] for line in str(caught.value).splitlines()]
+    assert places == ["c.yml line 1", "c.yml line 2", "c.yml line 4"]

@@ -6,11 +6,11 @@ from pathlib import Path
 import attrs
 import pytest
 
-from server.configuration.config import QUOTA_DEFAULT_BYTES, Config, ConfigError
+from server.configuration.config import QUOTA_DEFAULT_BYTES, Config, ConfigError, configure
 from server.configuration.memory import MemoryLimit, quota_most_bytes
-from server.configuration.preflight import preflight, settle_quota
+from server.configuration.preflight import address_of, preflight, settle_quota
 from server.move.moving_in import Target
-from tests.support.configured import configured
+from tests.support.configured import configured, settings
 
 GIB = 1 << 30
 LIMIT = MemoryLimit(8 * GIB, "this machine")
@@ -205,3 +205,46 @@ def test_a_directory_that_data_is_being_moved_into_is_refused(tmp_path: Path) ->
         preflight(configured(f"--data-dir={tmp_path}"))
     target.switch()
     preflight(configured(f"--data-dir={tmp_path}"))
+
+
+def test_a_refusal_after_etcd_ran_in_the_directory_leads_back_to_the_data(tmp_path: Path) -> None:
+    (tmp_path / "d/member/wal").mkdir(parents=True)
+    (tmp_path / "d/format").write_text("trine data directory 1\n")
+    (sentence,) = sentences(in_directory(tmp_path))
+    assert f"Trine's data is whole. To go on with it, move {tmp_path}/d/member away" in sentence
+
+
+def test_the_default_directory_is_etcds_unless_trine_has_its_own(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert configured("--name=a").data_dir == "a.trine"
+    (tmp_path / "a.etcd/member/snap").mkdir(parents=True)
+    assert configured("--name=a").data_dir == "a.etcd"
+    assert configured("--name=a", "--data-dir=a.trine").data_dir == "a.trine"
+    (tmp_path / "a.trine").mkdir()
+    (tmp_path / "a.trine/format").write_text("trine data directory 1\n")
+    assert configured("--name=a").data_dir == "a.trine"
+
+
+@pytest.mark.parametrize(
+    ("listed", "is_own"), [("127.0.0.1:7", True), ("127.0.0.1:8", False), ("127.0.0.2:7", False)]
+)
+def test_two_names_of_one_host_are_the_same_url(listed: str, is_own: bool) -> None:
+    given = settings(
+        "--initial-advertise-peer-urls=http://localhost:7",
+        f"--initial-cluster=default=http://{listed}",
+    )
+    assert (configure(given, host="h", resolve=address_of).founding_faults == ()) == is_own
+
+
+def test_settings_on_which_etcd_starts_cost_only_a_warning() -> None:
+    config = configured(
+        "--auth-token=jwt,sign-method=HS256,priv-key=k,issuer=me",
+        "--cipher-suites=TLS_RSA_WITH_3DES_EDE_CBC_SHA,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+    )
+    told = {each.message: dict(each.fields) for each in config.notices}
+    assert told["unknown JWT options"] == {"keys": "issuer"}
+    assert told["insecure cipher suites are left out"] == {
+        "suites": "TLS_RSA_WITH_3DES_EDE_CBC_SHA"
+    }
