@@ -130,13 +130,14 @@ def write_store(
     *,
     has_alarms: bool = False,
     written: Callable[[int], None] = lambda _count: None,
+    seen: Callable[[Sequence[ChangeRow]], None] = lambda _rows: None,
     vfs: str | None = None,
 ) -> Meta:
     """Write a source's data as generation 1 of a directory, durably; return its facts.
 
     `facts` is called once the rows are read. Members are left out, and alarms unless `has_alarms`:
-    they are those of another cluster. `written` gets the number of rows after each chunk. Raises
-    StoreError, and leaves no file, if a revision above the compact one has no row.
+    they are those of another cluster. After each chunk `seen` gets its rows, and `written` their
+    number. Raises StoreError, and leaves no file, if a revision above the compact one has no row.
     """
     path = files.state_path(directory, 1)
     vfs = vfs_of(disk, vfs)
@@ -151,6 +152,7 @@ def write_store(
                 for rows in source.rows():
                     database.run_each(_INSERT_CHANGE, rows)
                     history.add(rows)
+                    seen(rows)
                     written(len(rows))
                 known = source.facts()
                 database.run_each("INSERT INTO lease VALUES(?,?,?)", known.leases)

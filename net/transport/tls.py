@@ -326,7 +326,7 @@ def file_validity(file: str, *, has_authorities: bool) -> Validity | None:
     if not found:
         return None
     if has_authorities:
-        return Validity(0.0, max(each.ends_s for each in found))
+        return Validity(min(each.begins_s for each in found), max(each.ends_s for each in found))
     return Validity(max(each.begins_s for each in found), min(each.ends_s for each in found))
 
 

@@ -125,7 +125,8 @@ def move(
             raise click.UsageError(f"say how writes are to be stopped: {_FENCES}.")
         if config is not None:
             target = evolve(target, disk=disk_of(config.encryption.source))
-        live = LiveMove(reached, source, target, is_at_once=at_once)
+        quota_bytes = 0 if config is None else config.quota_bytes
+        live = LiveMove(reached, source, target, is_at_once=at_once, quota_bytes=quota_bytes)
         _move(live, reached.endpoints, service, target, config)
     if is_served and config is not None:
         _serve(config, flags)

@@ -26,6 +26,7 @@ from net.store.files import state_path
 from server.cli.client import Access, CallError, reachable
 from server.cli.output import tell
 from server.move.moving_in import Move, Target
+from server.move.room import Account
 from server.move.running_etcd import MoveError, fence, unfence
 from server.move.source_service import Service, ServiceError, Unit
 from server.move.sources.running import Change, Running
@@ -49,12 +50,21 @@ class LiveMove(Generic[Change]):
     """One move, from the copy to the switch."""
 
     def __init__(
-        self, access: Access, source: Running[Change], target: Target, *, is_at_once: bool
+        self,
+        access: Access,
+        source: Running[Change],
+        target: Target,
+        *,
+        is_at_once: bool,
+        quota_bytes: int = 0,
     ) -> None:
+        """`quota_bytes`: that of the new member; 0 if the data goes to a snapshot."""
         self._access = access
         self._source = source
         self._target = target
         self._is_confirmed = is_at_once
+        self._quota_bytes = quota_bytes
+        self._account = Account()
         self._told_at = time.monotonic()
         self._count = 0
         self._copied = 0
@@ -101,14 +111,19 @@ class LiveMove(Generic[Change]):
 
     def _write(self, move: Move, identity: Identity, founders: bytes) -> Meta:
         _say("copying")
-        target, self._copied = self._target, 0
+        target, self._copied, self._account = self._target, 0, Account()
         with closing(
             self._source.copy(target.disk, target.copy, lambda: self._later(move))
         ) as data:
             faultpoint("move.copied")
             facts = partial(meta_of, data, identity, founders)
             return write_store(
-                data, target.disk, target.directory, facts, written=self._tell_copied
+                data,
+                target.disk,
+                target.directory,
+                facts,
+                written=self._tell_copied,
+                seen=self._account.add,
             )
 
     def _tell_copied(self, count: int) -> None:
@@ -125,9 +140,12 @@ class LiveMove(Generic[Change]):
             yield from self._caught_up()
             _say(f"level with the source at revision {self._source.revision}")
             faultpoint("move.level")
+            if warning := self._check_room():
+                _say(warning)
             yield from self._until_the_word()
             yield from self._until_no_obstacle()
             yield from self._caught_up()
+            self._check_room()
             self._fence(move)
             faultpoint("move.fenced")
         if move.service:
@@ -137,6 +155,9 @@ class LiveMove(Generic[Change]):
             if self._source.revision != self._due:
                 raise MoveError("the source was written to behind the fence: begin again")
         faultpoint("move.drained")
+
+    def _check_room(self) -> str:
+        return self._account.check(self._quota_bytes) if self._quota_bytes else ""
 
     def _caught_up(self) -> Iterator[Sequence[Change]]:
         while True:

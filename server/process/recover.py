@@ -272,6 +272,9 @@ def _catch_up(driver: Driver, journal: Journal, log: Logger) -> Callable[[], Non
             applied_index=state.applied_index,
             replayed_packs=min(state.applied_index, last) - stored,
         )
+        if state.resident_bytes >= (quota_bytes := driver.node.config.quota_bytes):
+            log.warn("the data fills the quota, so writes are refused: raise --quota-backend-bytes",
+                     used_bytes=state.resident_bytes, quota_bytes=quota_bytes)  # fmt: skip
 
     driver.apply_committed()
     if last > driver.node.state.applied_index:

@@ -267,6 +267,18 @@ def test_enter_switches_and_the_end_of_input_does_not(source: Member, tmp_path: 
     assert not takes_writes(source)
 
 
+def test_a_move_whose_keys_exceed_the_quota_ends_before_the_fence(
+    source: Member, tmp_path: Path
+) -> None:
+    flags = ("--at-once", "--no-serve", "--", "--quota-backend-bytes=999")
+    with moving(source, tmp_path / "trine", *flags) as process:
+        _, told = process.communicate(timeout=PATIENCE_S)
+    assert process.returncode == 1
+    assert "the quota of the new member is 999 B: give --quota-backend-bytes=" in told
+    assert "fenced" not in told
+    assert takes_writes(source)
+
+
 def test_a_move_that_is_stopped_takes_itself_back(source: Member, tmp_path: Path) -> None:
     data = tmp_path / "trine"
     with moving(source, data, "--no-serve") as process:

@@ -1,6 +1,7 @@
 """etcd or Trine as the source of a move: a snapshot, continued by a watch."""
 
 import os.path
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 
@@ -55,6 +56,11 @@ class RunningEtcd:
                 "the source is not etcd. For kine give its SQLite file with --source-data, for "
                 "k8s-dqlite its storage directory, and --fence=unit:NAME or --fence=manifest:PATH"
             ) from fault
+        if re.match(r"3\.[0-4]\.", seen.version):
+            raise MoveError(
+                f"a move needs etcd 3.5 or newer, and this is {seen.version}: stop it and run "
+                "trine serve on its directory, or restore a snapshot of it"
+            )
         if seen.alarms:
             raise MoveError(
                 f"the source has the alarm {seen.alarms[0]}: solve that first, and disarm it"
