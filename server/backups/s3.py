@@ -68,9 +68,9 @@ class Bucket:
                 http_client=http,
             )
         if location.bucket_lookup == "dns":
-            self._client.enable_virtual_style_endpoint()
+            self._client.enable_virtual_style_endpoint()  # type: ignore[no-untyped-call]  # minio's
         elif location.bucket_lookup == "path":
-            self._client.disable_virtual_style_endpoint()
+            self._client.disable_virtual_style_endpoint()  # type: ignore[no-untyped-call]  # minio's
 
     def files(self) -> list[tuple[str, int]]:
         with self._errors():

@@ -91,10 +91,10 @@ class Scheduler:
 
     def _is_due(self) -> bool:
         rows = filter(None, (*self._tables.applied.rows(Backup), self._unrecorded))
-        if self._driver.node.state.revision > 1:
-            # A new cluster takes its first backup before its clients have written.
-            rows = (row for row in rows if row.revision > 1)
-        return self._settings.schedule.is_due(int(time.time()), (row.time for row in rows))
+        # A new cluster takes its first backup before its clients have written.
+        is_empty = self._driver.node.state.revision == 1
+        taken_s = (row.time for row in rows if is_empty or row.revision > 1)
+        return self._settings.schedule.is_due(int(time.time()), taken_s)
 
     def _has_turn(self, looks: int) -> bool:
         """Whether to begin a backup that was due and unclaimed at this many looks in a row."""
