@@ -102,6 +102,7 @@ class EtcdDirectory:
             # All count, as for a member that wins the next election: etcd acknowledges a write
             # before its commit index is durable.
             self._entries = self.log.entries
+            self._member_ids = self._named_members()
             known = sha256(seal.sha256_of(file, file.size_bytes()))
             for entry in self._entries:
                 known.update(entry.SerializeToString())
@@ -113,6 +114,9 @@ class EtcdDirectory:
     @property
     def member_ids(self) -> set[int]:
         """The members of its cluster, with those that only the end of the log names."""
+        return self._member_ids
+
+    def _named_members(self) -> set[int]:
         members, _ = from_rows(self.database.members())
         named = {self.log.member_id, *members}
         for entry in self.log.entries:

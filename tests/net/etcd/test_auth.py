@@ -126,9 +126,9 @@ def test_wrong_passwords_are_refused_ever_later_and_logged_once(
     lines: list[str] = []
     world.maintenance.auth.logins.log = Logger(Sink(lines.append, lambda: 0))
     guesser, began_ms = world.connect(), world.now_ms
-    request = auth_pb2.AuthenticateRequest(name="ann", password="wrong")
     took_ms: list[int] = []
-    for _ in range(7):
+    for password in "abcdefgaaah":
+        request = auth_pb2.AuthenticateRequest(name="ann", password=password)
         stream = guesser.begin(AUTH + "Authenticate")
         guesser.send(stream, request, ended=True)
         while not guesser.streams[stream].is_over:
@@ -136,7 +136,8 @@ def test_wrong_passwords_are_refused_ever_later_and_logged_once(
         assert guesser.streams[stream].status == FAILED
         took_ms.append((world.now_ms - began_ms) // 250 * 250)
         began_ms = world.now_ms
-    assert took_ms == [0, 0, 0, 250, 500, 1_000, 1_000]
+    # One that is only repeated waits for the guess before it, and makes no later one wait.
+    assert took_ms == [0, 0, 0, 250, 500, 1_000, 1_000, 1_000, 0, 0, 0]
     (line,) = map(json.loads, lines)
     assert (line["level"], line["user-name"], line["remote"]) == ("warn", "ann", "192.0.2.1")
     assert line["msg"].startswith("wrong passwords: further attempts")
