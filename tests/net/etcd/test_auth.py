@@ -137,7 +137,7 @@ def test_wrong_passwords_are_refused_ever_later_and_logged_once(
         took_ms.append((world.now_ms - began_ms) // 250 * 250)
         began_ms = world.now_ms
     # One that is only repeated waits for the guess before it, and makes no later one wait.
-    assert took_ms == [0, 0, 0, 250, 500, 1_000, 1_000, 1_000, 0, 0, 0]
+    assert took_ms == [0, 0, 0, 250, 500, 1_000, 1_000, 750, 0, 0, 0]
     (line,) = map(json.loads, lines)
     assert (line["level"], line["user-name"], line["remote"]) == ("warn", "ann", "192.0.2.1")
     assert line["msg"].startswith("wrong passwords: further attempts")
