@@ -83,6 +83,8 @@ class Room:
     def set_disk(self, disk: DiskState) -> None:
         """Note whether the disk makes writes durable in time."""
         self.disk = disk
+        if disk is DiskState.KEEPS_UP:
+            self._piled = 0, 0
 
     def takes(self, size_bytes: int, *, durable: int) -> bool:
         """Whether memory has room for a leader's message with entries of this size."""
