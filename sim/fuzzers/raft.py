@@ -198,9 +198,9 @@ class RaftFuzzer(Fuzzer):
         member = self._cluster.members[self._any_member()]
         number, log, stored = member.number, member.written, member.disk.store.at
         before, due = log.base_index, self._due_base(member)
+        holds, match_of = self._holds.get(number, {}), member.engine.match_of
         if not self._cluster.checkpoint(number) or member.refuses:
             return
-        holds, match_of = self._holds.get(number, {}), member.engine.match_of
         if all(match_of(peer) >= member.applied for peer in holds):
             assert log.base_index >= due, f"its log must begin at {due}"
         # A start, or a write that a full disk refused, may have cut it as far as the last store.

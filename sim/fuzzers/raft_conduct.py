@@ -200,7 +200,9 @@ class Conduct:
         if type(message) is wire.AppendEntries and message.term >= self._role.term:
             # An earlier input of the same step may have raised the term.
             terms = [m.term for to, m in sent if to == peer and type(m) is wire.HigherTerm]
-            if message.term >= max(terms, default=0):
+            acks = [m for to, m in sent if to == peer and type(m) is wire.AppendEntriesResponse]
+            is_answered = any((m.term, m.stamp) == (message.term, message.stamp) for m in acks)
+            if is_answered or message.term >= max(terms, default=0):
                 self._heard_ms = self._patient_ms = self._moved_ms = self._now_ms
         elif isinstance(message, wire.AppendEntriesResponse | wire.NeedSnapshot):
             follower = self._follower(peer)
