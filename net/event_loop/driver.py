@@ -397,6 +397,8 @@ class Driver:
 
     def _judge_disk_delay(self, now_ms: int) -> None:
         """Update the disk's state from its unsynced writes; tell engine, core and operator."""
+        if not hasattr(self.engine, "held_by_others"):
+            return  # An engine that was written for release 0.1 knows no slow disks.
         delay = self.disk_delay
         before = delay.state
         state = delay.look(now_ms, self.engine, self.journal.last_index)

@@ -1,6 +1,7 @@
 """The local engine: its input and output, step by step."""
 
 from collections.abc import Sequence
+from pathlib import Path
 
 import pytest
 from attrs import frozen
@@ -27,6 +28,7 @@ from net.raft.replicator import (
     Transfer,
 )
 from net.retired.local import LocalEngine
+from tests.support.driver_world import DriverWorld, put
 
 ME = 5
 
@@ -157,3 +159,20 @@ def test_nothing_told_is_nothing_asked() -> None:
     silent = engine.step(0, [])
     assert not any((silent.persist, silent.send, silent.apply, silent.read_ready, silent.resolved))
     assert silent.role is NOTHING.role
+
+
+def test_an_engine_without_the_newer_properties_outlasts_a_slow_sync(tmp_path: Path) -> None:
+    class Older:
+        engine = LocalEngine(1, LogBounds())
+
+        def __getattr__(self, name: str) -> object:
+            if name in ("held_by_others", "rival", "landmarks"):
+                raise AttributeError(name)
+            return getattr(self.engine, name)
+
+    world = DriverWorld(tmp_path, engine=Older()).lead()
+    world.turn(put("client", b"v"))
+    for _ in range(20):
+        world.turn(after_ms=100)
+    assert [each.token for each in world.settle()] == ["client"]
+    world.close()
