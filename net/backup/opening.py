@@ -43,9 +43,10 @@ def kind_of(path: str, disk: Disk) -> Kind:
     KeyMissing for an encrypted file.
     """
     if is_directory(path, disk):
-        if disk.exists(os.path.join(path, DATABASE)):
-            return Kind.ETCD
         names = set(disk.list_directory(path))
+        # After a takeover etcd's files are still there, and lack all that was written since.
+        if "format" not in names and disk.exists(os.path.join(path, DATABASE)):
+            return Kind.ETCD
         if files.generations(disk, path) or names & {"format", "journal"}:
             return Kind.TRINE
         raise StoreError(f"{path} has no data of Trine or etcd")

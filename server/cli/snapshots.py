@@ -311,7 +311,7 @@ def restore(
 
 def _cautions(path: str, directory: str, bump_revision: int) -> Iterator[str]:
     """Yield what a restore cannot see to by itself."""
-    if has_etcd_database(path):
+    if has_etcd_database(path) and owner_of(path) == "etcd":
         with closing(EtcdDirectory(RealDisk(), path)) as source:
             count = len(source.member_ids)
         if count > 1:

@@ -91,6 +91,19 @@ def test_an_etcd_that_ran_again_since_is_not_passed_over(binary: Path, tmp_path:
         new.start()
 
 
+def test_commands_do_not_read_the_files_that_etcd_left(binary: Path, tmp_path: Path) -> None:
+    data = tmp_path / "data"
+    with running(etcd(binary, data)) as old:
+        write(old, Random(4), 5)
+    with running(trine(data)) as new:
+        write(new, Random(5), 5)
+    assert command("check", str(data)).out.endswith(f"{data} is whole.\n")
+    told = command("snapshot", "restore", str(data), f"--data-dir={tmp_path}/new")
+    assert "is a data directory of Trine: start a member on it" in told.err
+    (data / "state-1.db").write_bytes(bytes(8192))
+    assert command("check", str(data)).out.endswith(f"{data} is damaged.\n")
+
+
 def test_a_member_of_several_is_not_taken_over(binary: Path, tmp_path: Path) -> None:
     data = tmp_path / "data"
     with running(etcd(binary, data)) as old:
