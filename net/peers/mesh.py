@@ -649,7 +649,10 @@ class Mesh:
         peer.is_dialling = False
         is_certain = self.me.is_pinned or speaks_for(connection.info, member, self.roster.contacts)
         says_removed = connection.refusal is Refusal.REMOVED_MEMBER and is_certain
-        if not (says_removed and self._removal.reported(member, was_started=bool(contact.name))):
+        counts = says_removed and self._removal.reported(
+            member, was_started=bool(contact.name), is_certified=connection.info.is_secure
+        )
+        if not counts:
             self._removal.withdrawn(member)
             if connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
                 self._unreached(member)
@@ -657,7 +660,8 @@ class Mesh:
 
     def _judge_removal(self) -> None:
         linked = {each for each, peer in self._peers.items() if peer.connection is not None}
-        if self._removal.are_believed(linked, self._now_ms):
+        has_leader = self.greeter is None or self.greeter.driver.engine.role.leader != 0
+        if self._removal.are_believed(linked, self._now_ms, has_leader=has_leader):
             for member in sorted(self._removal.reporters):
                 self._arrivals.removed(member)
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from attrs import define, evolve, field
 
 from core.cluster.incarnations import Claim, Standing
-from core.cluster.removal import REPORTED_MS
+from core.cluster.removal import LEADERLESS_MS, REPORTED_MS
 from core.model.codec import NEWEST_KIND
 from net.observe.telemetry import SILENT
 from net.peers import hello as say
@@ -245,7 +245,7 @@ class GreetingsFuzzer(Fuzzer):
         if contact is not None and certificate.may_answer:
             if answer is _Answer.FORGOTTEN:
                 self._must_depart = self._holds is Holds.FOUNDERS
-            elif contact.name:
+            elif contact.name or opened.info.is_secure:
                 self._reporters.add(peer)
                 self._reported_ms = self._reported_ms if had_reporters else self._now_ms
 
@@ -346,7 +346,10 @@ class GreetingsFuzzer(Fuzzer):
     def removed(self, by: int) -> None:
         """Check that it has reason to shut down."""
         assert by in self._reporters, f"{by} has not reported a removal, or cannot know of one"
-        assert len(self._reporters) > len(self._up), "it believes a minority that it was removed"
+        has_leader = self._greeter is None or self._greeter.driver.engine.role.leader != 0
+        is_orphaned = not has_leader and self._now_ms - self._reported_ms >= LEADERLESS_MS
+        is_outnumbered = len(self._reporters) > len(self._up)
+        assert is_outnumbered or is_orphaned, "it believes a minority that it was removed"
         assert self._now_ms - self._reported_ms >= REPORTED_MS, "it believes a removal at once"
         self._believed_ms = self._now_ms
 

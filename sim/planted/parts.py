@@ -309,7 +309,7 @@ def plaintext_leaves_the_machine() -> Generator[None]:
 def one_report_of_a_removal_is_believed() -> Generator[None]:
     """A member shuts down as soon as one other end says that it was removed."""
 
-    def credulous(*_: object) -> bool:
+    def credulous(*_: object, **_named: object) -> bool:
         return True
 
     with swapped(RemovalReports, "are_believed", credulous):

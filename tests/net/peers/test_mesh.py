@@ -5,6 +5,7 @@ import json
 import attrs
 import pytest
 
+from core.cluster.removal import RemovalReports
 from net.event_loop.driver_io import RAFT
 from net.peers.frames import framed
 from net.peers.hello import HELLO, REFUSE, Hello, Refusal, decode_refusal, encode_hello
@@ -273,13 +274,30 @@ def test_a_report_of_a_removal_that_is_not_repeated_is_dropped() -> None:
     assert reporters(world, 2) == set()
 
 
-def test_a_member_that_was_never_started_removes_no_member() -> None:
+@pytest.mark.parametrize("is_secure", [False, True])
+def test_a_member_that_was_not_seen_to_start_is_believed_only_with_a_certificate(
+    is_secure: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        "tests.support.mesh_world.shown", lambda e: attrs.evolve(shown(e), is_secure=is_secure)
+    )
     world = MeshWorld(2)
     forget(world, {2}, 1)
     world.nodes[2].roster.contacts = {1: attrs.evolve(contact(1), name=""), 2: contact(2)}
     world.run(30_000)
     assert "was removed from the cluster" in "".join(world.nodes[2].lines)
-    assert reporters(world, 2) == set()
+    assert reporters(world, 2) == ({1} if is_secure else set())
+
+
+@pytest.mark.parametrize("leader_at_ms", [None, 10_000])
+def test_a_tie_of_reports_and_links_ends_only_without_a_leader(leader_at_ms: int | None) -> None:
+    reports = RemovalReports({1})
+    believed_ms = [
+        now_ms
+        for now_ms in range(0, 30_000, 1_000)
+        if reports.are_believed({2}, now_ms, has_leader=now_ms == leader_at_ms)
+    ]
+    assert believed_ms[0] == (15_000 if leader_at_ms is None else 26_000)
 
 
 def test_two_removed_members_that_accept_each_other_both_learn_of_it() -> None:
