@@ -133,9 +133,10 @@ def _prune(destination: Destination, order: Order, newest: BackupFile) -> Iterat
             _put_text(destination, "", succession.name, order.scratch)
             successions.append(succession)
     earlier = predecessors(order.cluster_id, successions, stored)
-    for old in expired(stored, order.cluster_id, order.retention, order.taken_s, earlier)[
-        :PRUNED_MAX
-    ]:
+    due = expired(stored, order.cluster_id, order.retention, order.taken_s, earlier)
+    # The restore may have been a trial, beside a cluster whose next backup is not due yet.
+    last = {each.cluster_id: each for each in stored if each.cluster_id in earlier}.values()
+    for old in [each for each in due if each not in last][:PRUNED_MAX]:
         destination.delete(old.name)
         yield old
 

@@ -215,6 +215,15 @@ def test_a_copy_of_a_cluster_that_goes_on_prunes_none_of_its_backups(order, tmp_
     assert '"latest" is ambiguous' in backup(order, "verify", "latest").err
 
 
+def test_a_trial_restore_leaves_the_original_its_newest_backup(order, tmp_path, monkeypatch):
+    names = [take(evolve(order, taken_s=at)).name for at in (1, 2)]
+    trial = evolve(
+        restored(order, names[1], tmp_path, monkeypatch, 10), retention=Retention(count=1)
+    )
+    names += [take(evolve(trial, taken_s=at)).name for at in (11, 12)]
+    assert listed(order) == [names[1], names[3]]
+
+
 def test_verify_names_a_damaged_backup_and_goes_on(order, tmp_path):
     names = [take(evolve(order, taken_s=at)).name for at in range(2)]
     file = Path(order.location.path, names[0])
