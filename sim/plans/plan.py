@@ -22,6 +22,7 @@ FUZZERS: Final = (
     "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
     "compactor", "follower", "alone", "journal", "store", "peers", "maintenance", "transfers",
     "dials", "greetings", "joins", "backups",
+    "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"

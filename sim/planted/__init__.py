@@ -28,6 +28,7 @@ from sim.planted.replicating import REPLICATING
 from sim.planted.responses import RESPONSES
 from sim.planted.rotting import ROTTING
 from sim.planted.sharing import SHARING
+from sim.planted.small_parts import SMALL_PARTS
 from sim.planted.stalling import STALLING
 from sim.planted.watching import WATCHING
 from sim.planted.writing import WRITING
@@ -36,7 +37,7 @@ _GROUPS: Final = (
     READING, WRITING, NATIVE,
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
-    PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES,
+    PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
 )  # fmt: skip
 
 _TWICE: Final = (
