@@ -39,6 +39,7 @@ from server.configuration.data_directories import CERTS, K8S_DQLITE, has_etcd_da
 from server.configuration.memory import size_text
 from server.configuration.urls import UrlError, advertised
 from server.process import identity
+from server.process.neighbours import bar_etcd
 
 TRAILER_BYTES: Final = 32
 FORMAT: Final = "trine-snapshot-format", "trine"
@@ -381,6 +382,7 @@ def restore_member(
         record_origin(member.data_dir, path, facts.revision - bump_revision, int(time.time()))
     # A directory with this file is not new, so flags about new clusters have no effect.
     replace_file(member.data_dir, "format", format_text(disk))
+    bar_etcd(member.data_dir)
     return facts.revision
 
 

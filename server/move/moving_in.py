@@ -27,6 +27,7 @@ from server.configuration.atomic_files import remove_file, replace_file, sync_di
 from server.configuration.data_directories import MOVING
 from server.encryption.directory import format_text
 from server.move.source_service import Manifest, Service, Unit
+from server.process.neighbours import bar_etcd
 
 _COPY: Final = "snapshot-moved.tmp"
 """Deleted by a member's start too, as any unfinished snapshot."""
@@ -104,6 +105,7 @@ class Target:
         remove_file(self.directory, _COPY)
         replace_file(self.directory, _FORMAT, format_text(self.disk))
         remove_file(self.directory, MOVING)
+        bar_etcd(self.directory)
 
     def broken_off(self) -> tuple[Move, RealLock]:
         """Return the move that was broken off here, and a lock. Raises MovingInError, OSError."""

@@ -43,6 +43,7 @@ from server.configuration.data_directories import CERTS
 from server.configuration.dqlite import NodeInfo, address_of
 from server.encryption.directory import format_text
 from server.http.control import SOCKET
+from server.process.neighbours import bar_etcd
 from server.process.recover import Directory, open_member
 
 WORK: Final = "recovering"
@@ -198,6 +199,7 @@ def finish(places: Places) -> str:
     sync_directory(places.data)
     os.unlink(places.work("ready"))
     shutil.rmtree(places.work())
+    bar_etcd(places.data)
     sync_directory(places.data)
     return backup
 

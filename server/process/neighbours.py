@@ -7,13 +7,16 @@ folder `member` and serve an empty store. It cannot while a plain file has that 
 import os
 from typing import Final
 
-from net.observe.telemetry import Logger
+from net.observe.telemetry import SILENT, Logger
 
 BAR: Final = "member"
 
 
-def bar_etcd(data_dir: str, log: Logger) -> None:
-    """Create the file, unless it is there, or the folder of an etcd that was taken over."""
+def bar_etcd(data_dir: str, log: Logger = SILENT) -> None:
+    """Create the file, unless it is there, or the folder of an etcd that was taken over.
+
+    A command that makes a directory needs no `log`: each start of the member tries again.
+    """
     path = os.path.join(data_dir, BAR)
     if os.path.lexists(path):
         return
