@@ -33,6 +33,7 @@ class Part(NamedTuple):
 _NODE: Final = ("core/node", "core/model/", "core/events/", "core/apply/machine")
 _STORED: Final = ("core/mvcc/", "net/event_loop/store_buffer", "net/event_loop/rows")
 _JOBS: Final = ("net/etcd/maintenance", "net/backup/saving", "net/integrity/", "server/encryption/")
+_CHECKED: Final = ("content", "meta", "schema", "foreign")
 _GREETING: Final = tuple(
     f"net/peers/{name}" for name in ("mesh", "connection", "greeter", "hello", "identity")
 )
@@ -46,6 +47,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "requests": Part(2, 45, (*_NODE, "core/requests/")),
     "leases": Part(1.5, 30, (*_NODE, "core/lease/")),
     "members": Part(2.5, 30, (*_NODE, "core/cluster/", "core/apply/membership")),
+    "schedules": Part(2, 50, ("core/cluster/incarnations", "core/cluster/conduct")),
+    "disputes": Part(0.2, 3, ("core/cluster/",)),
     "users": Part(2, 90, (*_NODE, "core/auth/", "core/apply/auth")),
     "tables": Part(0.7, 75, ("core/management/", "core/apply/management")),
     "hashes": Part(0.4, 25, ("core/apply/agreement", "core/mvcc/hashing")),
@@ -60,6 +63,10 @@ PARTS: Final[Mapping[str, Part]] = {
     "backlog": Part(0.2, 4, ("net/raft/backlog",)),
     "journal": Part(5, 220, ("net/journal/", "net/encryption/")),
     "store": Part(6, 220, (*_STORED, "net/store/", "net/encryption/")),
+    "files": Part(3, 170, ("net/store/",)),
+    "console": Part(0.7, 65, tuple(f"net/store/{name}" for name in ("sql", "re", "escaping"))),
+    "findings": Part(0.6, 15, tuple(f"net/store/{name}" for name in _CHECKED)),
+    "blocks": Part(0.2, 5, ("net/store/encrypted_file",)),
     "maintenance": Part(9, 600, (*_JOBS, "net/event_loop/", "net/store/", "net/peers/s")),
     "peers": Part(1, 20, ("net/peers/",)),
     "transfers": Part(3, 90, ("net/peers/s", "net/store/installing", "net/store/seal")),

@@ -6,12 +6,23 @@ segment is kept without need.
 """
 
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 
 from core.model.ids import Index
-from net.encryption.keys import Key, KeyMissing
-from net.journal import Journal, JournalDamaged, JournalFailed, Recovered, Reserve, inspect, scan
+from net.encryption.keys import Key, KeyMissing, Keyring
+from net.journal import (
+    Journal,
+    JournalDamaged,
+    JournalFailed,
+    Recovered,
+    Reserve,
+    inspect,
+    layout,
+    scan,
+    verifying,
+)
+from net.journal.errors import JournalUnreadable
 from sim.environment.disk import SimDisk
 from sim.environment.swapping import swapped
 from sim.fuzzers.disk_fuzzer import DiskFuzzer
@@ -33,6 +44,7 @@ class JournalFuzzer(DiskFuzzer):
         self.cleanup.enter_context(swapped(scan, "_SLICE_BYTES", self.pick(512, 1 << 18)))
         self._segment_bytes = self.pick(4_096, 4_096, 16_384)
         self._keys: tuple[Key, ...] = ()
+        self._keyring: Keyring | None = None
         self._witness = Witness()
         self._spares = 0
         self._journal: Journal
@@ -43,6 +55,7 @@ class JournalFuzzer(DiskFuzzer):
         return {
             self._write: 30, self.plan_fault: 4, self.crash: 2, self.fill_disk: 3, self._close: 1,
             self._tidy: 2, self._change_key: self.pick(0, 1), self._reserve: 0.2,
+            self._verify: 0.7, self._rotate: 0.7,
         }  # fmt: skip
 
     def finish(self) -> None:
@@ -56,7 +69,10 @@ class JournalFuzzer(DiskFuzzer):
 
     def start(self) -> None:
         self._is_at_fault = True
-        self._journal, recovered = self._open(self.disk, *self._keys)
+        self._keyring = self.keyring_of(*self._keys)
+        self._journal, recovered = Journal.open(
+            self.disk, _DIRECTORY, segment_bytes=self._segment_bytes, keyring=self._keyring
+        )
         self._witness.check(self._journal, recovered)
         self._work = Work(self._journal, self._witness, self.chance)
         found = scan.survey(self.copy_of_disk(), _DIRECTORY)
@@ -151,6 +167,7 @@ class JournalFuzzer(DiskFuzzer):
             end = found.synced.offset if report.number == found.synced.segment else report.end
             if report.used and report.number <= found.synced.segment:
                 self._damage(scan.segment_path(_DIRECTORY, report.number), end)
+        self._spoil_newest(found.end.segment)
         self.crash()
 
     def _damage(self, path: str, end: int) -> None:
@@ -161,6 +178,58 @@ class JournalFuzzer(DiskFuzzer):
             findings = inspect(disk, _DIRECTORY, self.keyring_of(*self._keys))
             is_reported = any(each.is_damage for each in findings)
             same("trine check reports it", is_reported, bool(self._refusal(disk, *self._keys)))
+
+    def _spoil_newest(self, number: int) -> None:
+        """A segment of a later release is refused, and so is one that is cut short."""
+        disk, path = self.copy_of_disk(), scan.segment_path(_DIRECTORY, number)
+        header = layout.decode_header(disk.image(path))
+        assert header is not None, "the newest segment has no header"
+        words, other = self.pick(
+            ("journal format", header._replace(version=header.version + 1)),
+            ("encrypted with cipher 9", header._replace(cipher=9)),
+            ("the file ends here", header),
+        )
+        with closing(disk.open(path)) as file:
+            file.write(0, layout.encode_header(other))
+            if other is header:
+                file.truncate(header.made_blocks * layout.BLOCK_BYTES - 1)
+        findings = inspect(disk, _DIRECTORY, self.keyring_of(*self._keys))
+        said = [each.text for each in findings if each.is_damage]
+        assert any(words in each for each in said), f"trine check does not say '{words}': {said}"
+        with suppress(JournalDamaged if other is header else JournalUnreadable):
+            self._open(disk, *self._keys)
+            raise AssertionError(f"it opens a journal with the finding '{words}'")
+
+    def _verify(self) -> None:
+        """What reads a running journal finds its end, and any flipped bit in a head or header."""
+        self._work.flush()
+        disk, end = self.copy_of_disk(), self._journal.synced
+        path = scan.segment_path(_DIRECTORY, end.segment)
+
+        def verified() -> int:
+            cursor, _ = verifying.check_header(disk, path, end)
+            with swapped(verifying, "WINDOW_BYTES", self.pick(1, 64 << 10)):
+                while cursor.offset < end.offset:
+                    cursor = verifying.check_batches(disk, path, end, cursor)
+            return cursor.offset
+
+        same("verified bytes", verified(), end.offset)
+        first_frame = layout.HEADER_BYTES + layout.HEAD_BYTES
+        disk.flip_bit(path, self.pick(9, layout.HEADER_BYTES + 9, first_frame + 9), 0)
+        with suppress(JournalDamaged):
+            verified()
+            raise AssertionError("a damaged segment is verified")
+
+    def _rotate(self) -> None:
+        """Change the key while it runs, perhaps with a truncation that is in memory only."""
+        if self._keyring is None or self.disk.faults.capacity_bytes is not None:
+            return
+        self._work.flush()
+        self._keys = (self.new_key(), *self._keys)
+        self._keyring.replace(self._keys)
+        self._work.rotate()
+        same("keys", {each.key_id for each in self._journal.keys.values()}, {self._keys[0].id})
+        same("missing key", self._refusal(self.copy_of_disk(), self._keys[0]), None)
 
     def _refusal(self, disk: SimDisk, *keys: Key) -> Exception | None:
         """Return why a copy cannot be opened. If it can, it must have the same entries."""

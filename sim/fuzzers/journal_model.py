@@ -122,6 +122,18 @@ class Work:
             raise DiskFull("the journal")
         self._sync()
 
+    def rotate(self) -> None:
+        """Put a flushed journal under a new key, perhaps after a truncation in memory."""
+        picture, last = self._picture(), self.journal.last_index
+        floor = max(self.journal.first_index, picture.snapshot.index + 1 if picture.snapshot else 1)
+        if floor <= last and self._chance.random() < 0.7:
+            self.journal.truncate_from(last)
+            self._term += 1
+            picture = picture.truncated(last)
+        self.witness.appending(picture)
+        self.journal.rotate()
+        self.witness.synced(len(self.witness.pictures))
+
     def close(self) -> None:
         """Close the journal, which makes everything durable."""
         self.witness.appending(self._picture())

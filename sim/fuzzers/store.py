@@ -3,8 +3,8 @@
 That index is at least the last one that was reported as durable. A start loads every table and
 every old version as `sim.fuzzers.store_model` has it, and then replays the rest of the log.
 Defragmented copies and backups are whole and durable when they are reported. `trine check` finds no
-fault in any of them, and damage is refused. At the end a member starts from a restored backup, and
-sometimes from a move.
+fault in any of them, and damage is refused. At the end a store is rebuilt from memory, and a member
+starts from a restored backup, and sometimes from a move.
 """
 
 from collections.abc import Callable, Sequence
@@ -42,6 +42,7 @@ from sim.fuzzers.disk_fuzzer import DiskFuzzer
 from sim.fuzzers.fuzzer import Action, Actions, Setting, same
 from sim.fuzzers.restored import start_moved, start_restored
 from sim.fuzzers.store_model import LogModel
+from sim.fuzzers.unloaded import check_unloading
 
 _DATA: Final = "/member"
 _BACKUP: Final = "/member/backup"
@@ -106,6 +107,7 @@ class StoreFuzzer(DiskFuzzer):
             self._append(*[Drawn(ops.Put(b"last"), pb.PutRequest(key=b"last"))] * 2)
             self._model.compare(self._node.state)
             self._flush()
+            self._model.compare(check_unloading(self, self._node.state, self._store))
             if self.odds(0.3):
                 self._move()
             self._check()

@@ -23,6 +23,7 @@ FUZZERS: Final = (
     "compactor", "follower", "alone", "journal", "store", "peers", "maintenance", "transfers",
     "dials", "greetings", "joins", "backups",
     "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog",
+    "files", "console", "findings", "blocks", "schedules", "disputes",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"

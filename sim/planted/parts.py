@@ -8,6 +8,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from core.apply import management
 from core.apply.agreement import Agreement
 from core.auth.tokens import Tokens
+from core.cluster import disputes, incarnations
 from core.cluster.peer_status import PeerStatus
 from core.cluster.removal import RemovalReports
 from core.events import inputs
@@ -34,7 +35,8 @@ from net.raft.engine import RaftEngine
 from net.raft.log import RaftLog
 from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
 from net.raft.roles.votes import Votes
-from net.store import files
+from net.store import content, files, moved, rendering
+from net.store.encrypted_file import EncryptedFile
 from server.backups.claim import Claim
 from server.trust import tokens
 from sim.environment.swapping import swapped
@@ -354,4 +356,67 @@ def moves_drop_deletions() -> Generator[None]:
         return rows(following, kept)
 
     with swapped(Following, "rows", sparing):
+        yield
+
+
+@found_by("files", budget=20)
+def damaged_pages_are_sealed() -> Generator[None]:
+    """Pages that another program has written are sealed without a check of their rows."""
+
+    def nothing(*_: object) -> Iterator[content.Finding]:
+        return iter(())
+
+    with swapped(moved, "content_findings", nothing):
+        yield
+
+
+@found_by("console")
+def values_reach_the_terminal() -> Generator[None]:
+    """`trine sql` prints the control characters of a value as they are."""
+    with swapped(rendering, "escaped_lines", str):
+        yield
+
+
+@found_by("findings")
+def checks_skip_the_facts() -> Generator[None]:
+    """`trine check` passes a store whose compact revision is above its revision."""
+    limited = content.limited
+
+    def skipping(name: str, faults: Iterator[str]) -> Iterator[content.Finding]:
+        return iter(()) if name == "facts" else limited(name, faults)
+
+    with swapped(content, "limited", skipping):
+        yield
+
+
+@found_by("blocks")
+def encrypted_files_keep_their_size() -> Generator[None]:
+    """The truncation of an encrypted file does nothing."""
+
+    def idle(_file: EncryptedFile, _offset: int) -> None:
+        return
+
+    with swapped(EncryptedFile, "truncate", idle):
+        yield
+
+
+@found_by("schedules", budget=60)
+def other_histories_count() -> Generator[None]:
+    """A member accepts a data directory that has committed other entries than its own."""
+
+    def never(*_: object) -> bool:
+        return False
+
+    with swapped(incarnations, "is_other_history", never):
+        yield
+
+
+@found_by("disputes")
+def two_histories_go_unreported() -> Generator[None]:
+    """Operators are told that the leader replaces a directory with writes of another history."""
+
+    def always(*_: object) -> bool:
+        return True
+
+    with swapped(disputes, "gives_way", always):
         yield

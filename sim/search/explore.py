@@ -59,7 +59,7 @@ class Search:
         self.depth = 0
         self.mixed = 0
         """How many schedules ended where Raft mixed two histories, within an exception."""
-        self.cluster, self.bound, self._start = cluster, bound, start
+        self.cluster, self.bound, self.start = cluster, bound, start
         self._calm = Calm(cluster)
         moves = Moves(cluster, self._calm)
         self._units = [(1 << _BITS * at, moves.of[kind]) for at, kind in enumerate(bound.budgets)]
@@ -71,7 +71,7 @@ class Search:
     def run(self, progress: Callable[[], None] = lambda: None) -> Failure | None:
         """Search until the bound or the first failure; `progress` is called now and then."""
         budgets = zip(self._units, self.bound.budgets.values(), strict=True)
-        trail = Trail(self._start, sum(unit * count for (unit, _), count in budgets))
+        trail = Trail(self.start, sum(unit * count for (unit, _), count in budgets))
         level, acts = [trail], list[Act]()
         try:
             self._admit(trail.world, trail.left)
@@ -86,7 +86,7 @@ class Search:
                             acts[:] = (act,)
                             level += self._step(trail, act, trail.left - unit)
         except BrokenError as error:
-            return Failure(error, self._start, trail.acts() + acts)
+            return Failure(error, self.start, trail.acts() + acts)
         return None
 
     def line(self) -> str:

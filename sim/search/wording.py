@@ -17,7 +17,7 @@ def failure_lines(cluster: Cluster, failure: Failure) -> list[str]:
     lines: list[str] = []
 
     def perform(act: Act, world: World, mark: str = "      ") -> World:
-        lines.append(f"{mark}{_step(act, world)}")
+        lines.append(f"{mark}{step_words(act, world)}")
         after = act(world)
         if after == world and not mark.strip():
             lines.pop()
@@ -40,7 +40,8 @@ def failure_lines(cluster: Cluster, failure: Failure) -> list[str]:
     raise AssertionError(f"the schedule does not fail again: {failure.error}")
 
 
-def _step(act: Act, world: World) -> str:
+def step_words(act: Act, world: World) -> str:
+    """Return what a step does in a world, as a sentence."""
     match act.method.__name__, act.arguments:
         case "greet", (int(one), int(other), *delayed):
             return f"{letter(one)} greets {letter(other)}{_until(delayed)}"

@@ -13,7 +13,7 @@ from sim.main import sim
 from sim.plans.plan import FUZZERS, Options
 from sim.planted import BUGS
 
-FEWER = ("maintenance", "transfers", "greetings", "joins", "backups")
+FEWER = ("maintenance", "transfers", "greetings", "joins", "backups", "files", "console")
 
 
 @pytest.mark.full
