@@ -63,7 +63,7 @@ class BacklogFuzzer(Fuzzer):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         config = RaftConfig(1, message_bytes=2, backlog_bytes=self.pick(10, 30, 1_000))
-        members = Membership(dict.fromkeys((1, *_FOLLOWERS), True), ())
+        members = Membership(dict.fromkeys(range(1, 4), True), ())
         self._replica = Replica(config, RaftLog((0, 0), ()), members, HardState(_TERM, 1, 0), 0, 0)
         self._journal = _Journal()
         self._backlog = Backlog(self._replica, self._journal)

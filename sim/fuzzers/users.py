@@ -8,13 +8,14 @@ from typing import Final
 
 from attrs import define, evolve, field
 
-from core.auth import commands as auth
+from core.auth import commands as auth, permissions as checks
 from core.auth.permissions import Identity
 from core.events import inputs
 from core.events.watch_types import WatchCreate, WatchStream
 from core.model import errors, operations as ops
 from core.model.answers import Answer, TokenAnswer
 from core.model.errors import Failure
+from sim.environment.swapping import swapped
 from sim.etcd_oracle.history import is_in
 from sim.fuzzers.core_fuzzer import CONFIG, CoreFuzzer, answers_in
 from sim.fuzzers.fuzzer import Actions, Setting, same
@@ -44,6 +45,7 @@ class UsersFuzzer(CoreFuzzer):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting, evolve(CONFIG, token_ttl_s=_TTL_MS // 1000))
+        self.cleanup.enter_context(swapped(checks, "REMEMBERED_KEYS_MIN", self._run_seed % 3))
         self._is_enabled, self._revision = False, 1
         self._users: dict[str, _User] = {}
         self._roles: dict[str, dict[tuple[bytes, bytes], int]] = {}
@@ -193,6 +195,10 @@ class UsersFuzzer(CoreFuzzer):
             (auth.UserGet(user), who == user, held.get(user)),
             (auth.RoleGet(role), role in held.get(who, ()), role in self._roles and permissions),
         ]
+        rights = (self._may(user, kind, key, b"") for kind in (_READ, _WRITE) for key in _PLACES)
+        may_use = _ROOT in held.get(user, ()) or any(rights)
+        refusal = checks.keyless_refusal(self.state.auth, Identity(user, self._revision))
+        same(f"{user} may use some key", refusal is None, may_use)
         for query, is_own, due in cases:
             answer = self._answer(who, query)
             if self._is_enabled and who != _ROOT and not is_own:

@@ -16,6 +16,7 @@ from core.apply.machine import Applied
 from core.events import inputs, watch_types as messages
 from core.events.effects import Effect, Notify
 from core.events.watch_types import WatchCreate, WatchStream
+from core.model import errors
 from core.model.operations import Command, Compact, DeleteRange, Put, Txn
 from core.model.records import Version
 from net.pb import kv_pb2, rpc_pb2 as pb
@@ -25,6 +26,7 @@ from sim.fuzzers.fuzzer import Actions, Setting, same
 from sim.fuzzers.kv_requests import Keys
 
 _fields = attrgetter("key", "mod_revision", "create_revision", "version", "value")
+_HEADER_BYTES: Final = 64
 _NO_KEY: Final = kv_pb2.KeyValue()
 
 
@@ -45,6 +47,8 @@ class _Watch:
     owed: deque[_Event] = field(factory=deque[_Event])
     is_quiet: bool = True
     is_compacted: bool = False
+    fragment_bytes: int = 0
+    """The size of its last message, if that announced another."""
 
     def offer(self, event: _Event) -> None:
         want = self.want
@@ -77,7 +81,7 @@ class WatchesFuzzer(CoreFuzzer):
         super().__init__(setting)
         self._keys = Keys(self)
         self._events: list[_Event] = []
-        self._longest = 0
+        self._sent = 0
         self._live: dict[bytes, tuple[object, ...]] = {}
         self._streams: list[_Stream] = []
         for _ in range(3):
@@ -98,6 +102,10 @@ class WatchesFuzzer(CoreFuzzer):
         for stream in self._streams:
             self.step(inputs.WatchClosed(stream))
         same("what is left", (self.node.hub.watcher_count, len(self.node.hub.streams)), (0, 0))
+        hub = vars(self.node.hub)
+        same("ranges and watchers that are left", [*hub["_groups"], *hub["unsynced"]], [])
+        same("ranges that are searched", [*filter(hub["_map"].matching, self._keys.all)], [])
+        same("events that were counted", self.node.hub.events_sent, self._sent)
 
     def _open(self) -> None:
         jitter_ms = self.pick(0, 500)
@@ -123,6 +131,12 @@ class WatchesFuzzer(CoreFuzzer):
         is_taken = want.watch_id and want.watch_id in stream.watches
         if want.start_revision < 0 or b"\0" < end <= key or is_taken:
             same("answer to an invalid watch", type(told), messages.NotCreated)
+            reason = errors.WATCH_EMPTY_RANGE if b"\0" < end <= key else errors.WATCH_DUPLICATE_ID
+            same(
+                "reason",
+                told,
+                (head, errors.WATCH_COMPACTED if want.start_revision < 0 else reason),
+            )
             return
         assert isinstance(told, messages.Created), "a valid watch is refused"
         same("answer", told, (head, want.watch_id or stream.free_id()))
@@ -151,7 +165,11 @@ class WatchesFuzzer(CoreFuzzer):
         return [self.vary("command", *kinds) for _ in range(self.pick(1, 1, 3))]
 
     def _write(self) -> None:
-        self.apply(*self._commands())
+        commands = self._commands()
+        if self.odds(0.1):  # etcd lets a deletion without an end meet a put of the same key.
+            put = Put(key := self._keys.key(), b"twice")
+            commands.append(Txn((), (put, DeleteRange(key, b"\0"))[:: self.pick(1, -1)], ()))
+        self.apply(*commands)
         for stream in self._streams:
             for watch in stream.watches.values():
                 watch.may_lag |= stream.is_stalled
@@ -159,7 +177,10 @@ class WatchesFuzzer(CoreFuzzer):
                     self._require_synced(watch)
 
     def _compact(self) -> None:
-        self.apply(Compact(self.state.revision - self.vary("kept revisions", 0, 1, 2, 10)))
+        revision = self.state.revision - self.vary("kept revisions", 0, 1, 2, 10)
+        keys = [each.key for each in self._events if each.mod == revision]
+        if len(set(keys)) == len(keys):  # Else it drops one of the changes, at a time of its own.
+            self.apply(Compact(revision))
 
     def _snapshot(self) -> None:
         for stream in self._streams:
@@ -232,11 +253,12 @@ class WatchesFuzzer(CoreFuzzer):
     def _changed(self, change: Version) -> None:
         kv = change.key, change.mod, change.create, change.version, change.value
         previous = self._live.pop(change.key, _fields(_NO_KEY))
+        if previous[1] == change.mod:
+            previous = next(each for each in self._events[::-1] if each.key == change.key).previous
         event = _Event(change.key, change.mod, not change.version, kv, previous)
         if change.version:
             self._live[change.key] = kv
         self._events.append(event)
-        self._longest = max(self._longest, change.value_size)
         for stream in self._streams:
             for watch in stream.watches.values():
                 watch.offer(event)
@@ -245,6 +267,9 @@ class WatchesFuzzer(CoreFuzzer):
         events = pb.WatchResponse.FromString(message.events).events
         same("header", (message.revision, message.event_count), (self.state.revision, len(events)))
         assert 0 < len(events) <= len(watch.owed), f"INV-WATCH-UNIQUE: {watch.want}"
+        self._sent += len(events)
+        if watch.want.fragment:
+            _require_full_fragments(watch, message, events[0])
         for event in events:
             due = watch.owed.popleft()
             has_previous = watch.want.prev_kv and due.mod > self.state.compact_revision
@@ -252,11 +277,17 @@ class WatchesFuzzer(CoreFuzzer):
             previous = due.previous if has_previous else _fields(_NO_KEY)
             same("previous version of an event", _fields(event.prev_kv), previous)
             watch.next, watch.is_quiet = due.mod + 1, False
-        if watch.want.fragment and len(events) > 1:
-            assert len(message.events) < CONFIG.fragment_bytes, "a fragment is too long"
         if message.fragment:
             assert watch.want.fragment, "a fragment that was not asked for"
             assert watch.owed, "the last fragment announces another"
-            assert len(message.events) > 50 or self._longest > 5, "a fragment is needlessly short"
         else:
             assert not watch.owed or watch.owed[0].mod >= watch.next, "INV-WATCH-ATOMIC"
+
+
+def _require_full_fragments(watch: _Watch, message: messages.Events, first: kv_pb2.Event) -> None:
+    """Each fragment has as many events as fit, and at least one."""
+    room = CONFIG.fragment_bytes - _HEADER_BYTES
+    assert message.event_count == 1 or len(message.events) < room, "a fragment is too long"
+    with_first = watch.fragment_bytes + pb.WatchResponse(events=[first]).ByteSize()
+    assert not watch.fragment_bytes or with_first >= room, "a fragment is needlessly short"
+    watch.fragment_bytes = len(message.events) * message.fragment

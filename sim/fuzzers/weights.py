@@ -137,8 +137,8 @@ class WeightsFuzzer(StateFuzzer):
             refusal = gate.admit(state, self._named(txn), self.counts, 1)
             same("refusal", refusal, TXN_READS_TOO_MUCH if is_refused(txn.compares) else None)
             same("it may read", gate.may_read(state, txn, self.counts), not is_refused(None))
-        counted = (self._work(txn), {}) if refusal else (0, {1: self._work(txn)})
-        same("the work under way", (gate.writes.turn_work, gate.writes.proposed), counted)
+        same("the work of this turn", gate.writes.turn_work, self._work(txn) if refusal else 0)
+        same("the work of proposals", gate.writes.proposed, {} if refusal else {1: self._work(txn)})
 
     def _postpone(self) -> None:
         """Let one request fill a queue: the next one waits, until it is released or refused."""

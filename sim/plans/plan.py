@@ -22,7 +22,8 @@ FUZZERS: Final = (
     "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
     "compactor", "follower", "alone", "journal", "store", "peers", "maintenance", "transfers",
     "dials", "greetings", "joins", "backups",
-    "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog",
+    "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog", "scans",
+    "forms", "api", "limits", "configurations", "sending", "forwards", "scenes",
     "files", "console", "findings", "blocks", "schedules", "disputes",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""

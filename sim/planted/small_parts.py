@@ -2,17 +2,23 @@
 
 from collections.abc import Generator, Mapping, Sequence
 
+from core.api import Core
 from core.auth.rights import Spans
+from core.model import checks
 from core.model.incremental import Steps
 from core.model.records import Version
-from core.mvcc import unloading
+from core.mvcc import listing, unloading
 from core.mvcc.superseded import DeltaCursor
 from core.requests.admission import Admission
+from core.requests.commands import Commands
 from core.requests.pacing import Pacer
 from net.event_loop.store_buffer import StoreBuffer
 from net.raft.backlog import Backlog
 from net.raft.log import RaftLog
+from net.raft.membership import Membership
 from net.raft.progress import Progress
+from net.raft.roles.follower import Follower
+from net.raft.roles.leader import Leader
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue
 from sim.planted.parts import found_by
@@ -96,4 +102,64 @@ def backlogs_grow_without_limit() -> Generator[None]:
         return droppable(backlog, upto, 0, progress)
 
     with swapped(Backlog, "droppable", unsized):
+        yield
+
+
+@found_by("scans", SMALL_PARTS)
+def long_lists_take_one_turn() -> Generator[None]:
+    """A range of any length is read at once, while all other requests wait."""
+    with swapped(listing, "is_long", _nothing):
+        yield
+
+
+@found_by("forms", SMALL_PARTS)
+def keys_are_put_twice() -> Generator[None]:
+    """A transaction may put a key twice, or put one that it deletes."""
+    with swapped(checks, "check_duplicates", _nothing):
+        yield
+
+
+@found_by("api", SMALL_PARTS)
+def embedded_leases_never_expire() -> Generator[None]:
+    """No time passes for a program that uses the core as a library."""
+    with swapped(Core, "advance", _nothing):
+        yield
+
+
+@found_by("limits", SMALL_PARTS)
+def full_members_raise_no_alarm() -> Generator[None]:
+    """A write beyond the quota is refused, but NOSPACE is not raised."""
+    with swapped(Commands, "raise_nospace", _nothing):
+        yield
+
+
+@found_by("configurations", SMALL_PARTS)
+def cut_changes_stay_open() -> Generator[None]:
+    """Member changes that were cut from the log still count as part of it."""
+    with swapped(Membership, "cut", _nothing):
+        yield
+
+
+@found_by("sending", SMALL_PARTS)
+def failed_snapshots_wait_long() -> Generator[None]:
+    """A snapshot whose transfer has failed is sent again only after half a minute."""
+
+    def unheard(_follower: Progress, _now_ms: int, **_: bool) -> None:
+        return None
+
+    with swapped(Progress, "snapshot_sent", unheard):
+        yield
+
+
+@found_by("forwards", SMALL_PARTS)
+def applied_proposals_stay_open() -> Generator[None]:
+    """A follower keeps each proposal that it has forwarded, until its leader changes."""
+    with swapped(Follower, "applied", _nothing):
+        yield
+
+
+@found_by("scenes", SMALL_PARTS)
+def requests_for_snapshots_are_ignored() -> Generator[None]:
+    """A member that cannot use the leader's log asks for a snapshot, and gets none."""
+    with swapped(Leader, "snapshot_needed", _nothing):
         yield
