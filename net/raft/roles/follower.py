@@ -55,6 +55,8 @@ class Follower:
     """Tokens of this member's proposals that the leader has not answered."""
     _appended: dict[int, tuple[int, int]] = field(factory=dict[int, tuple[int, int]], alias="taken")
     """This member's proposals in the leader's log: index -> (term, token)."""
+    _snapshot_index: int = field(default=0, init=False)
+    """The index of the last snapshot that this member has installed."""
     _reads: dict[int, None] = field(factory=dict[int, None])
     """Tokens of this member's ReadIndex requests that the leader has not answered."""
     refused: int = 0
@@ -266,6 +268,9 @@ class Follower:
             self.replica.out.resolved.append(Outcome(message.token, refused=True))
         elif message.at > self.replica.applied:
             self._appended[message.at] = message.term, message.token
+        elif message.at <= max(self.replica.installing, self._snapshot_index):
+            # A snapshot has overtaken the response, so this member may never see the entry.
+            self.replica.out.resolved.append(Outcome(message.token, refused=False))
 
     def read_index_answered(self, message: ReadIndexResponse) -> None:
         """Handle a ReadIndex response."""
@@ -285,6 +290,7 @@ class Follower:
 
     def skipped(self, index: int) -> None:
         """Handle an installed snapshot: the outcome of proposals up to `index` is unknown."""
+        self._snapshot_index = index
         for each in [each for each in self._appended if each <= index]:
             self.replica.out.resolved.append(Outcome(self._appended.pop(each)[1], refused=False))
 

@@ -29,6 +29,10 @@ def test_an_entry_that_rots_between_its_sync_and_its_commit_was_durable():
     assert fuzz("maintenance", 2261582).broken == ""
 
 
+def test_a_proposal_whose_response_a_snapshot_overtakes_has_an_outcome():
+    assert fuzz("raft", 14099863).broken == ""
+
+
 def test_each_fuzzer_has_a_planted_bug():
     assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
 
