@@ -74,7 +74,7 @@ class PortRules:
 
     def step(self, inputs: Sequence[RaftInput], out: RaftOutput, role: Role, commit: int) -> None:
         """Check one step of the engine; `role` and `commit` are its own after the step."""
-        asked: dict[int, RequestVote] = {}
+        asked: dict[tuple[int, int], RequestVote] = {}
         for given in inputs:
             if type(given) is raft.Receive:
                 kind = given.data[:1]
@@ -83,7 +83,7 @@ class PortRules:
                 elif kind == _APPENDS:
                     self._heard = given.data
                 elif kind == _ASKS and isinstance(message := decode(given.data), RequestVote):
-                    asked[given.peer] = message
+                    asked[given.peer, message.term] = message
             elif type(given) is raft.Persisted:
                 self._persisted = max(self._persisted, given.sequence)
                 waiting, self._waiting = self._waiting, []
@@ -95,7 +95,8 @@ class PortRules:
         for peer, data, after in out.send:
             kind = data[:1]
             if kind == _GRANTS:
-                self._check_vote(peer, data, after, asked.get(peer), min(before, self._last))
+                request = asked.get((peer, decode(data).term))
+                self._check_vote(peer, data, after, request, min(before, self._last))
             elif kind == _ASKS:
                 self._vote(decode(data).term, self.me, after)
         if role.is_leader and not self.role.is_leader and self._heard:

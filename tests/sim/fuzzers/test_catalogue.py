@@ -33,6 +33,10 @@ def test_a_proposal_whose_response_a_snapshot_overtakes_has_an_outcome():
     assert fuzz("raft", 14099863).broken == ""
 
 
+def test_a_vote_is_judged_by_the_request_of_its_own_term():
+    assert fuzz("raft", 14099989).broken == ""
+
+
 def test_each_fuzzer_has_a_planted_bug():
     assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
 
