@@ -9,6 +9,7 @@ import json
 import os
 from collections.abc import Generator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -165,7 +166,7 @@ class ConsoleFuzzer(Fuzzer):
         console = sql.Console(self._directory, mode="list", derived=sql.Derived(make, "derived"))
         same("a derived table", list(console.answer("SELECT * FROM n")), ["2"])
         for line, due in (("DELETE FROM n", "derived"), ("BEGIN", _OTHER)):
-            found = refusal_of(lambda line=line: list(console.answer(line)), StoreError)
+            found = refusal_of(partial(next, console.answer(line)), StoreError)
             same(f"refusal of {line}", found[: len(due)], due)
 
     def _bypass(self) -> None:

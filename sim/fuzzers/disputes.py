@@ -21,7 +21,10 @@ from core.cluster.incarnations import (
     judge,
     kept_lives,
 )
-from core.model.members import Member
+from core.cluster.peer_status import WAITING_MS, PeerStatus
+from core.cluster.upgrading import held_back
+from core.model.members import Member, MemberRole
+from core.mvcc.state import State
 from sim.fuzzers.fuzzer import Actions, Fuzzer, same
 
 _PEER: Final = 2
@@ -85,13 +88,63 @@ _CASES: Final = {
 _OTHER: Final = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
 
 
+_FOLLOWER: Final = _VIEW._replace(leads=False, acknowledged=0)
+_SOLE: Final = _FOLLOWER._replace(own=_OWN._replace(is_sole_voter=True))
+_REPLACING: Final = _FOLLOWER._replace(replaced_at=_AT + 1, own=_OWN._replace(leader=0))
+_FOUNDER: Final = LocalView({}, 0, _BLANK)
+_LEARNER: Final = Member(_PEER, "b", ("http://b",), role=MemberRole.STAND_BY)
+_ADDED: Final = _FOLLOWER._replace(members={_PEER: _LEARNER})
+_FORGETFUL: Final = _SOUND._replace(lives=(6,))
+_AHEAD: Final = _SOUND._replace(applied_index=_AT + 1)
+_STRANGER: Final = _SOUND._replace(names_you=(0, 0))
+_JUDGES: Final[Sequence[tuple[LocalView, Claim, LastSeen | None, Verdict]]] = (
+    (_FOLLOWER, _FORGETFUL, _SEEN, Verdict.COUNTS),
+    (_FOLLOWER, _IDLE._replace(lives=(6,)), _SEEN, Verdict.OUTDATED),
+    (_FOLLOWER._replace(term_before=_TERM + 1), _FORGETFUL, _SEEN, Verdict.OUTDATED),
+    (_FOLLOWER, _behind(11)._replace(is_sole_voter=True), None, Verdict.OUTDATED),
+    (_FOLLOWER, _behind(12)._replace(is_sole_voter=True), None, Verdict.COUNTS),
+    (_FOLLOWER._replace(is_foreign=True), _IDLE, _SEEN, Verdict.OTHER_HISTORY),
+    (_FOLLOWER._replace(is_foreign=True), _SOUND, _SEEN, Verdict.COUNTS),
+    (_SOLE, _SOUND, _SEEN, Verdict.COUNTS),
+    (_SOLE, _AHEAD, _SEEN, Verdict.SELF_OUTDATED),
+    (_SOLE, _AHEAD._replace(is_given_up=True), _SEEN, Verdict.COUNTS),
+    (_SOLE, _SOUND._replace(term=_TERM + 1), _SEEN, Verdict.SELF_OUTDATED),
+    (_SOLE, _IDLE._replace(term=_TERM + 1), _SEEN, Verdict.COUNTS),
+    (_REPLACING, _SOUND, _SEEN, Verdict.WAITS),
+    (_REPLACING._replace(replaced_at=_AT), _behind(15), _SEEN, Verdict.COUNTS),
+    (_REPLACING, _AHEAD, _SEEN, Verdict.COUNTS),
+    (_REPLACING, _AHEAD._replace(standing=Standing.UNNAMED), _SEEN, Verdict.WAITS),
+    (_REPLACING, _SOUND._replace(leader=_PEER), _SEEN, Verdict.COUNTS),
+    (_REPLACING, _SOUND._replace(leader=_PEER, term=_TERM + 1), _SEEN, Verdict.WAITS),
+    (LocalView({}, 0, _EMPTY), _EMPTY, None, Verdict.WAITS),
+    (LocalView({}, 0, _EMPTY), _RESTORED, None, Verdict.COUNTS),
+    (_FOUNDER, _SOUND, None, Verdict.SELF_OUTDATED),
+    (_FOUNDER, _SOUND._replace(is_given_up=True), None, Verdict.COUNTS),
+    (_FOUNDER, _BLANK, None, Verdict.COUNTS),
+    (_FOUNDER, _STRANGER, None, Verdict.COUNTS),
+    (_FOUNDER, _STRANGER._replace(lineage=9), None, Verdict.SELF_OUTDATED),
+    (_FOUNDER, _STRANGER._replace(successor=0), None, Verdict.SELF_OUTDATED),
+    (_FOUNDER, _STRANGER._replace(successor=0), _SEEN, Verdict.COUNTS),
+    (_FOUNDER, _STRANGER._replace(successor=0, has_leader=False), None, Verdict.COUNTS),
+    (_FOUNDER._replace(begins_alone=True), _STRANGER, None, Verdict.SELF_OUTDATED),
+    (_ADDED, _EMPTY, None, Verdict.COUNTS),
+    (_ADDED, _EMPTY, _SEEN, Verdict.WAITS),
+    (_ADDED._replace(members={}), _EMPTY, None, Verdict.WAITS),
+    (_ADDED._replace(members={_PEER: Member(_PEER, "b", ())}), _EMPTY, None, Verdict.WAITS),
+)
+"""Judges that are not the leader: what each knows, whom it meets, and its verdict."""
+
+
 class DisputesFuzzer(Fuzzer):
     """A member of a settled cluster that meets another directory."""
 
     STEPS = 150
 
     def actions(self) -> Actions:
-        return {self._judge: 8, self._be_judged: 3, self._conduct: 3, self._mark: 1, self._keep: 1}
+        return {
+            self._judge: 8, self._judge_as_another: 8, self._be_judged: 3, self._conduct: 3,
+            self._mark: 1, self._keep: 1, self._upgrade: 2,
+        }  # fmt: skip
 
     def finish(self) -> None:
         same("a release without incarnations", judge(_VIEW, _PEER, None, None), Verdict.TOO_OLD)
@@ -121,6 +174,31 @@ class DisputesFuzzer(Fuzzer):
             alone = view._replace(own=_OWN._replace(leader=0, has_leader=False), leads=False)
             found = matter_of(alone, claim, verdict, Verdict.COUNTS, they_replace=True)
             same("advice without a leader", found, Matter.NO_LEADER)
+
+    def _judge_as_another(self) -> None:
+        view, claim, seen, verdict = self.pick(*_JUDGES)
+        self.note(view, "meets", claim, "after", seen)
+        same("verdict", judge(view, _PEER, claim, seen), verdict)
+
+    def _upgrade(self) -> None:
+        """Member 2 waits with a new directory while member 3 runs release 0.1.0, or not."""
+        state, contacts = State(), PeerStatus()
+        named, theirs, now_ms = (
+            self.pick(0, 0, 11),
+            self.pick(0, 0, 33),
+            WAITING_MS - self.pick(0, 1),
+        )
+        self.note("incarnations of 1 and 3:", named, theirs, "at", now_ms)
+        state.members = {each: Member(each, "m", ()) for each in (2, 3, 4)}
+        state.members[1] = Member(1, "m", (), incarnation=named)
+        contacts.greeted(2, 22, 0, counts=False)
+        contacts.greeted(3, theirs, 0, counts=True)
+        contacts.linked(3, 0, up=True)
+        is_held = not named and not theirs and now_ms < WAITING_MS
+        same("held back", held_back(state, contacts, now_ms), ((2,), (3,)) if is_held else None)
+        same("it has met release 0.1.0", contacts.met_first_release, not theirs)
+        found = [contacts.names_incarnation(each) for each in (2, 3, 4)]
+        same("who names a directory", found, [True, bool(theirs), False])
 
     def _be_judged(self) -> None:
         replaces, consents = self.odds(0.5), self.odds(0.3)

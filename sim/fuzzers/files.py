@@ -14,20 +14,25 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-import apsw
-
 from net.disk import Disk, RealDisk
 from net.encryption.keys import Key, KeyMissing, Keyring
 from net.store import check, conversion, encrypted_disk, freeing, moved, pages, salvage, sql
 from net.store.batch import Batch
-from net.store.connection import NATIVE_VFS, PAGE_SIZE
+from net.store.connection import PAGE_SIZE
 from net.store.encrypted_disk import EncryptedDisk, vfs_of
 from net.store.encrypted_file import HEADER_BYTES, RECORD_BYTES
-from net.store.errors import FileHeld, StoreDamaged, StoreError, StoreHeld
+from net.store.errors import FileHeld, StoreClosed, StoreDamaged, StoreError, StoreHeld
 from net.store.store import Store, retire
 from sim.environment.swapping import swapped
 from sim.fuzzers.fuzzer import Action, Actions, Fuzzer, Setting, same
-from sim.fuzzers.real_store import IDENTITY, MEMBERS, Content, own_directory, refusal_of
+from sim.fuzzers.real_store import (
+    IDENTITY,
+    MEMBERS,
+    Content,
+    opened_by_another,
+    own_directory,
+    refusal_of,
+)
 
 _FRAME_BYTES: Final = 24 + PAGE_SIZE
 
@@ -35,7 +40,7 @@ _FRAME_BYTES: Final = 24 + PAGE_SIZE
 class FilesFuzzer(Fuzzer):
     """An open store, and copies of its files that meet faults."""
 
-    STEPS = 12
+    STEPS = 9
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
@@ -52,7 +57,7 @@ class FilesFuzzer(Fuzzer):
         self._write()
 
     def opening(self) -> Sequence[Action]:
-        return self._move_after_crash, self._rot, self._checkpoint
+        return *[self._move_after_crash] * 2, self._rot, self._checkpoint, self._rot_wal
 
     def actions(self) -> Actions:
         return {
@@ -63,7 +68,10 @@ class FilesFuzzer(Fuzzer):
 
     def finish(self) -> None:
         self._compare(self._store)
+        same("bytes in use", self._store.in_use_bytes(), self._store.size_bytes())
         self._close()
+        same("checkpoint of a closed store", self._store.checkpoint(), 0)
+        assert refusal_of(lambda: self._store.check_pages(0), StoreClosed), "it reads a closed file"
         self._require_sound(self._directory)
         store = self._store
         same("files after a stop", os.listdir(self._directory), [os.path.basename(store.path)])
@@ -118,7 +126,7 @@ class FilesFuzzer(Fuzzer):
 
     def _require_sound(self, directory: str) -> None:
         notes: list[str] = []
-        same("trine check", (self._findings(directory, notes.append), notes), ([], []))
+        same("trine check", self._findings(directory, notes.append) + notes, [])
         self._count_rows(directory)
 
     def _count_rows(self, directory: str) -> None:
@@ -134,7 +142,11 @@ class FilesFuzzer(Fuzzer):
 
     def _write(self) -> None:
         keys = self.chance.sample((b"a", b"b", b"c", b"d"), self.pick(1, 3))
-        self._store.write(self._content.batch(*keys, size_bytes=self.pick(3, 3, 9_000)))
+        batch = self._content.batch(*keys, size_bytes=self.pick(3, 3, 9_000))
+        if self.odds(0.5):
+            staged = [self._store.stage(batch, 1) for _ in keys]
+            same("rows that are staged", staged, [True] * (len(keys) - 1) + [False])
+        self._store.write(batch)
 
     def _checkpoint(self) -> None:
         store, truncates = self._store, self.odds(0.4)
@@ -155,9 +167,9 @@ class FilesFuzzer(Fuzzer):
         if not self._is_plain:
             return
         self._write()
-        with closing(_foreign(self._store.path)) as other:
-            other.execute("PRAGMA wal_checkpoint").fetchall()
-            other.execute("BEGIN IMMEDIATE")
+        with closing(opened_by_another(self._store.path)) as other:
+            other.run("PRAGMA wal_checkpoint")
+            other.run("BEGIN IMMEDIATE")
             batch = self._content.batch(b"held")
             assert refusal_of(lambda: self._store.write(batch), StoreHeld), "two programs write"
         self._store.write(batch)
@@ -188,7 +200,7 @@ class FilesFuzzer(Fuzzer):
         size_bytes = self._store.size_bytes()
         self._close()
         if self._is_plain and self.odds(0.5):
-            with closing(_foreign(self._store.path)):
+            with closing(opened_by_another(self._store.path)):
                 found = refusal_of(lambda: self._converted(self._directory, target, []), FileHeld)
             assert found, "a store that another program reads is converted"
         self._converted(self._directory, target, reports)
@@ -205,7 +217,8 @@ class FilesFuzzer(Fuzzer):
     def _converted(self, directory: str, target: Disk, reports: list[tuple[int, int]]) -> None:
         conversion.convert_store(
             self._disk, target, directory, generation=self._store.generation,
-            vfs=vfs_of(self._disk), state=lambda _: (), report=lambda *done: reports.append(done),
+            vfs=vfs_of(self._disk), state=lambda _: (),
+            report=lambda done, of: reports.append((done, of)),
         )  # fmt: skip
 
     def _crash(self) -> None:
@@ -227,9 +240,9 @@ class FilesFuzzer(Fuzzer):
         fault = self.pick("", "", "bit", "" if is_kept else "row")
         self.note("the WAL has its second name:", is_kept, "fault:", fault)
         directory, path = self._image("-wal", *["-kept"] * is_kept)
-        with closing(_foreign(path)) as other:
+        with closing(opened_by_another(path)) as other:
             if fault == "row":
-                other.execute("UPDATE change SET version = 9 WHERE number = 1")
+                other.run("UPDATE change SET version = 9 WHERE number = 1")
         whole = pages.sealed(data := Path(path).read_bytes())
         ends = range(PAGE_SIZE, len(data) + 1, PAGE_SIZE)
         unsealed = [end for end in ends if data[end - 8 : end] != whole[end - 8 : end]]
@@ -247,7 +260,7 @@ class FilesFuzzer(Fuzzer):
         same(
             "trine check",
             (findings, [each.split()[0] for each in notes]),
-            ([], [str(len(unsealed))]),
+            (list[str](), [str(len(unsealed))]),
         )
         self._count_rows(directory)
         with closing(self._open(directory)) as store:
@@ -326,10 +339,4 @@ class FilesFuzzer(Fuzzer):
             freeing.close_in_pieces(file)
             left = Path(path).read_bytes() if is_named else reader.read(0, len(data))
         assert left == data, "a file that can still be read is emptied"
-
-
-def _foreign(path: str) -> apsw.Connection:
-    """Return a connection without checksums that has read the store, as the program `sqlite3`."""
-    other = apsw.Connection(path, vfs=NATIVE_VFS)
-    other.execute("SELECT count(*) FROM meta").fetchall()
-    return other
+        same("it is closed", [each for each in self._descriptors() if "deleted" in each], [])

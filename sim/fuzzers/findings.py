@@ -6,6 +6,7 @@ without running anything in it.
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -13,12 +14,18 @@ import apsw
 
 from net.store import connection, content, meta, schema
 from net.store.batch import ChangeRow
-from net.store.connection import NATIVE_VFS
 from net.store.errors import StoreError
 from net.store.foreign import ForeignDatabase, columns_of, foreign_errors
 from net.store.store import write_rows
 from sim.fuzzers.fuzzer import Action, Actions, Fuzzer, Setting, same
-from sim.fuzzers.real_store import IDENTITY, LEASE, Content, own_directory, refusal_of
+from sim.fuzzers.real_store import (
+    IDENTITY,
+    LEASE,
+    Content,
+    opened_by_another,
+    own_directory,
+    refusal_of,
+)
 
 _KEYS: Final = (b"a", b"b", b"c")
 _FOREIGN: Final = """
@@ -176,14 +183,14 @@ class FindingsFuzzer(Fuzzer):
             same("steps", schema.migrate(database, known=steps, newest=3), 2)
             assert "knows up to 2" in refusal(2), "a newer schema is opened"
             assert refusal(4, apsw.SQLError), "a migration passes an error"
-            found = schema.schema_version(database), database.run("SELECT a FROM two, kine")
-            same("after a step that failed", (found, database.in_transaction), ((3, []), False))
+            found = schema.schema_version(database), len(database.run("SELECT a FROM two, kine"))
+            same("after a step that failed", (found, database.in_transaction), ((3, 0), False))
 
     def _read_foreign(self) -> None:
         directory, mode = Path(own_directory(self)), self.pick("wal", "delete")
         path, is_open = str(directory / "other.db"), self.odds(0.5)
-        other = self.cleanup.enter_context(closing(apsw.Connection(path, vfs=NATIVE_VFS)))
-        other.execute(f"PRAGMA journal_mode = {mode}; {_FOREIGN}").fetchall()
+        other = self.cleanup.enter_context(closing(opened_by_another(path)))
+        other.run(f"PRAGMA journal_mode = {mode}; {_FOREIGN}")
         if not is_open:
             other.close()
         sizes = {each.name: each.stat().st_size for each in directory.iterdir()}
@@ -205,7 +212,7 @@ class FindingsFuzzer(Fuzzer):
                 ("SELECT * FROM dbstat", "no such table: dbstat"),
                 ("SELECT * FROM named", "it has text that is not UTF-8"),
             ):
-                same(query, refusal(lambda query=query: database.run(query)), words)
+                same(query, refusal(partial(database.run, query)), words)
             same("files", sorted(each.name for each in directory.iterdir()), sorted(sizes))
 
 

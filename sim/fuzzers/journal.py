@@ -5,8 +5,9 @@ calls. Damage to a closed journal is refused, unless it changes nothing. No file
 segment is kept without need.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
+from itertools import accumulate
 from typing import Final
 
 from core.model.ids import Index
@@ -26,7 +27,7 @@ from net.journal.errors import JournalUnreadable
 from sim.environment.disk import SimDisk
 from sim.environment.swapping import swapped
 from sim.fuzzers.disk_fuzzer import DiskFuzzer
-from sim.fuzzers.fuzzer import Actions, Setting, same
+from sim.fuzzers.fuzzer import Action, Actions, Setting, same
 from sim.fuzzers.journal_model import Witness, Work, content
 
 _DIRECTORY: Final = "/member/journal"
@@ -51,11 +52,17 @@ class JournalFuzzer(DiskFuzzer):
         self._work: Work
         self._is_at_fault = True
 
+    def opening(self) -> Sequence[Action]:
+        """A short batch has few runs, so each takes the rare steps once, before any fault."""
+        rare = self._verify, self._reserve, self._write, self._renew
+        keyed = self._change_key, self._write, self._rotate
+        return self._write, self._write, *rare, *(keyed if self.odds(0.5) else ()), self._close
+
     def actions(self) -> Actions:
         return {
             self._write: 30, self.plan_fault: 4, self.crash: 2, self.fill_disk: 3, self._close: 1,
             self._tidy: 2, self._change_key: self.pick(0, 1), self._reserve: 0.2,
-            self._verify: 0.7, self._rotate: 0.7,
+            self._verify: 0.7, self._rotate: 0.7, self._renew: 0.5,
         }  # fmt: skip
 
     def finish(self) -> None:
@@ -117,7 +124,28 @@ class JournalFuzzer(DiskFuzzer):
         due = [(p.index, p.term, p.payload) for p in packs if p.index >= journal.first_index]
         same("entries", content(journal), due)
         same("terms", [journal.term_at(at) for at, _, _ in due], [term for _, term, _ in due])
+        if due:
+            size_bytes = sum(len(each[2]) for each in due[:2]) - self.pick(0, 1)
+            some = list(journal.read_some(due[0][0], due[-1][0], size_bytes))
+            same("some entries", some, due[: max(1, len(some))])
+            same("one entry", list(journal.read_some(due[0][0], due[0][0], 1 << 20)), due[:1])
+            sizes = list(accumulate(len(each[2]) for each in due[: len(some) + 1]))
+            assert len(some) == 1 or sizes[len(some) - 1] <= size_bytes, "it reads too much"
+            assert len(some) == len(due) or sizes[-1] >= size_bytes, "it reads too little"
         self._is_at_fault = True
+
+    def _renew(self) -> None:
+        """Replace all segments, as after damage: the entries above an index stay."""
+        self._work.flush()
+        self._read()
+        journal, witness = self._journal, self._witness
+        first, index = journal.first_index, max(0, journal.last_index - self.pick(0, 2))
+        witness.dropped_to = max(witness.dropped_to, index)
+        self._is_at_fault = False
+        journal.renew(Index(index))
+        same("segments", list(journal.segment_paths), [journal.end.segment])
+        same("first entry", journal.first_index, max(first, index + 1))
+        self._read()
 
     def _tidy(self) -> None:
         """Drop all entries: what stays is the newest segment, and one that is prepared."""
@@ -162,6 +190,11 @@ class JournalFuzzer(DiskFuzzer):
         same("open files", list(self.disk.open_files.values()), [])
         found = scan.survey(self.copy_of_disk(), _DIRECTORY)
         same("synced at the end", journal.synced, found.end)
+        *segments, last = inspect(self.copy_of_disk(), _DIRECTORY, self.keyring_of(*self._keys))
+        first, newest = found.log.first_index, self._witness.newest.last_index
+        held = f"packs {first} to {newest}" if first <= newest else f"no packs after {newest}"
+        same("trine check", last.text, f"the journal ends here; it holds {held}")
+        same("findings", [each.is_damage for each in segments], [False] * len(found.reports))
         for report in found.reports[-3:]:
             # What no later batch records as synced looks like a torn write.
             end = found.synced.offset if report.number == found.synced.segment else report.end

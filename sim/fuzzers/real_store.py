@@ -5,7 +5,10 @@ from collections.abc import Callable
 from tempfile import TemporaryDirectory
 from typing import Final
 
+import apsw
+
 from net.store.batch import Batch, ChangeRow, Identity
+from net.store.connection import NATIVE_VFS, Database
 from sim.fuzzers.fuzzer import Fuzzer
 
 IDENTITY: Final = Identity(cluster_id=2**63 + 5, member_id=7)
@@ -18,6 +21,13 @@ def own_directory(fuzzer: Fuzzer) -> str:
     """Return an empty directory for one run. If it can be in memory, a sync costs nothing."""
     parent = _IN_MEMORY if os.access(_IN_MEMORY, os.W_OK) else None
     return fuzzer.cleanup.enter_context(TemporaryDirectory(prefix="trine-fuzzer-", dir=parent))
+
+
+def opened_by_another(path: str) -> Database:
+    """Return a connection without checksums that has read the file, as the program `sqlite3`."""
+    other = Database(path, apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE, NATIVE_VFS)
+    other.run("SELECT count(*) FROM sqlite_schema")
+    return other
 
 
 def refusal_of(call: Callable[[], object], kind: type[Exception]) -> str:

@@ -38,6 +38,7 @@ from net.raft.roles.votes import Votes
 from net.store import content, files, moved, rendering
 from net.store.encrypted_file import EncryptedFile
 from server.backups.claim import Claim
+from server.process import recover
 from server.trust import tokens
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue, Planter, script
@@ -419,4 +420,15 @@ def two_histories_go_unreported() -> Generator[None]:
         return True
 
     with swapped(disputes, "gives_way", always):
+        yield
+
+
+@found_by("starts")
+def unsent_snapshots_stay() -> Generator[None]:
+    """A start does not delete the copies for snapshots that were never sent."""
+
+    def never(_name: str) -> bool:
+        return False
+
+    with swapped(recover, "is_unfinished_copy", never):
         yield

@@ -13,7 +13,7 @@ from sim.main import sim
 from sim.plans.plan import FUZZERS, Options
 from sim.planted import BUGS
 
-FEWER = ("maintenance", "transfers", "greetings", "joins", "backups", "files", "console")
+FEWER = ("maintenance", "transfers", "greetings", "joins", "backups", "files", "console", "starts")
 
 
 @pytest.mark.full
