@@ -59,6 +59,8 @@ class PortRules:
     """Terms of the entries that were appended in this life, by index."""
     _last: tuple[int, int] = (0, 0)
     """(term, index) of the last entry; (0, 0) before this life appended any."""
+    _last_before: dict[int, tuple[int, int]] = field(factory=dict[int, tuple[int, int]])
+    """`_last` before each persist that is not durable yet, by its sequence."""
     _changes: list[int] = field(factory=list[int])
     """Indexes of the changes of members that this life appended."""
     _hard_state: tuple[int, int, int] | None = None
@@ -84,7 +86,12 @@ class PortRules:
                     self._heard = given.data
                 elif kind == _ASKS and isinstance(message := decode(given.data), RequestVote):
                     asked[given.peer, message.term] = message
+            elif type(given) is raft.PersistRefused:
+                # The only voter withdraws these entries; any other member persists them again.
+                self._last = min(self._last, self._last_before.get(given.sequence, self._last))
             elif type(given) is raft.Persisted:
+                pending = self._last_before.items()
+                self._last_before = {each: last for each, last in pending if each > given.sequence}
                 self._persisted = max(self._persisted, given.sequence)
                 waiting, self._waiting = self._waiting, []
                 for after, term, candidate in waiting:
@@ -118,6 +125,7 @@ class PortRules:
 
     def _note_persists(self, persists: Sequence[raft.Persist], role: Role, commit: int) -> None:
         for persist in persists:
+            self._last_before[persist.sequence] = self._last
             if persist.hard_state is not None:
                 term, vote, _ = persist.hard_state
                 self._hard_state = term, vote, persist.sequence

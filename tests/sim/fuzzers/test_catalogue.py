@@ -37,6 +37,10 @@ def test_a_vote_is_judged_by_the_request_of_its_own_term():
     assert fuzz("raft", 14099989).broken == ""
 
 
+def test_a_vote_is_not_judged_by_entries_that_a_full_disk_took_back():
+    assert fuzz("raft", 14100848).broken == ""
+
+
 def test_each_fuzzer_has_a_planted_bug():
     assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
 
