@@ -4,8 +4,8 @@ from core.model.limits import VERSION_COST_BYTES
 from core.model.operations import DeleteRange, Put, Txn
 from core.model.records import Version
 from core.mvcc import delta, superseded
-from core.mvcc.delta import delta_of, restored, restored_size
 from core.mvcc.superseded import DeltaCursor, DeltaVersion, Rule, framed_size
+from net.native.twins import is_native
 from sim.environment.swapping import swapped
 from sim.fuzzers.fuzzer import Actions, Setting, same
 from sim.fuzzers.state_fuzzer import StateFuzzer
@@ -111,7 +111,7 @@ class DeltasFuzzer(StateFuzzer):
                 return True
             longer = max(0, len(base.framed) - len(whole.framed))
             room = len(whole.framed) * rule.percent_max // 100 - longer
-            if base.version and delta_of(whole.framed, base.framed, room, rule.match_bytes):
+            if base.version and delta.delta_of(whole.framed, base.framed, room, rule.match_bytes):
                 self._bases[whole.number] = base
                 return True
         return False
@@ -121,12 +121,19 @@ class DeltasFuzzer(StateFuzzer):
         count, match_bytes = self.pick(1, 2, 5), self._rule.match_bytes
         parts = [self.chance.randbytes(self.pick(40, 128, 129, 700)) for _ in range(count)]
         target, base = (self.chance.randbytes(self.pick(0, 1, 3)).join(parts) for _ in range(2))
-        steps_max = self.pick(2, 32)
+        drawn = self.pick(2, delta.STEPS_MAX)
+        steps_max = delta.STEPS_MAX if is_native() else drawn  # The C module has its own constant.
         with swapped(delta, "STEPS_MAX", steps_max):
-            made = delta_of(target, base, 1 << 20, match_bytes) or b""
-            same("restored", (restored(made, base), restored_size(made)), (target, len(target)))
+            made = delta.delta_of(target, base, 1 << 20, match_bytes) or b""
+            same(
+                "restored",
+                (delta.restored(made, base), delta.restored_size(made)),
+                (target, len(target)),
+            )
             assert made[0] <= steps_max, f"a delta has {made[0]} steps"
             size_max = (_STEP_BYTES + 4) * count - 3
             assert len(made) <= size_max or count > steps_max, f"{count} parts take {len(made)} B"
-            same("with just enough room", delta_of(target, base, len(made), match_bytes), made)
-            same("with less room", delta_of(target, base, len(made) - 1, match_bytes), None)
+            same(
+                "with just enough room", delta.delta_of(target, base, len(made), match_bytes), made
+            )
+            same("with less room", delta.delta_of(target, base, len(made) - 1, match_bytes), None)
