@@ -195,6 +195,8 @@ class Operator:
         budget, owner = self._cluster.budget, self._owner(member)
         losers = sorted({member, owner}) if self._owner(owner) == member else [member]
         if self._what == "disk_lost" and self._given.number("always"):
+            if budget.founders == 1 and len(budget.provision.voters()) == 2:
+                return False  # It is still growing, and one of two voters is no quorum.
             # Before all founders have met, such a loss can lose a write, on etcd as well.
             if not budget.is_founded:
                 self._cluster.truth.lose()

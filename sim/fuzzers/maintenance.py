@@ -35,7 +35,7 @@ from sim.tier_2.tier2 import Tier2Cluster, live
 
 _KEYS: Final = tuple(f"k{number}" for number in range(6))
 _JOBS: Final = Admin("defragment"), Admin("snapshot"), Admin("hash")
-_OVERLAPS: Final = ("defragmenting", "taking over a snapshot")
+_OVERLAPS: Final = ("defragmenting", "taking over a snapshot", "not received the cluster's data")
 _POINTS: Final = (
     "checkpoint", "defragment", "switch", "snapshot", "prepare", "free", "store", "sync", "install",
     "receive",

@@ -41,6 +41,10 @@ def test_a_vote_is_not_judged_by_entries_that_a_full_disk_took_back():
     assert fuzz("raft", 14100848).broken == ""
 
 
+def test_a_member_that_was_cut_off_from_the_start_may_refuse_a_snapshot():
+    assert fuzz("maintenance", 30761518).broken == ""
+
+
 def test_each_fuzzer_has_a_planted_bug():
     assert {f"fuzzer/{name}" for name in FUZZERS} <= {bug.klass for bug in BUGS.values()}
 
