@@ -37,7 +37,7 @@ def end_at_signals(log: Logger | None = None) -> None:
     for each in STOP_SIGNALS:
         signal.signal(each, end)
     # Not SIG_IGN, which the processes that a member starts would inherit.
-    signal.signal(signal.SIGHUP, lambda *_: None)
+    signal.signal(signal.SIGHUP, lambda _number, _frame: None)
 
 
 def dump_stacks_at_faults() -> None:
