@@ -59,7 +59,7 @@ class PortRules:
     """Terms of the entries that were appended in this life, by index."""
     _last: tuple[int, int] = (0, 0)
     """(term, index) of the last entry; (0, 0) before this life appended any."""
-    _last_before: dict[int, tuple[int, int]] = field(factory=dict[int, tuple[int, int]])
+    _last_before: dict[int, tuple[int, int]] = field(factory=dict[int, tuple[int, int]], init=False)
     """`_last` before each persist that is not durable yet, by its sequence."""
     _changes: list[int] = field(factory=list[int])
     """Indexes of the changes of members that this life appended."""
