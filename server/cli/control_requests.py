@@ -75,9 +75,9 @@ def request(data_dir: str, verb: str, fields: Fields) -> Fields:
     """Return the answer of `server.trust.service`. Raises TrustError and ReachError."""
     if not os.path.isdir(data_dir):
         raise TrustError(f"{data_dir} does not exist: give the --data-dir of a running member")
-    (place,) = places_of(None, data_dir, None, is_pinned=False)
     began_s, is_told = time.monotonic(), False
     while time.monotonic() < began_s + WAIT_S_MAX:
+        (place,) = places_of(None, data_dir, None, is_pinned=False)
         try:
             if ask(place, "GET", "/control/cluster", timeout_s=ASK_S_MAX)["leader"] != "0":
                 return ask(place, "POST", f"/control/trust/{verb}", fields, timeout_s=ASK_S_MAX)

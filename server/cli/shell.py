@@ -8,7 +8,6 @@ support, the error names the alternative.
 
 from __future__ import annotations
 
-import os
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -33,6 +32,7 @@ from server.cluster.admin_client import (
     shared_pair,
     view_of,
 )
+from server.configuration import control_socket
 from server.configuration.clustering import KnownMember
 from server.configuration.dqlite import ROLES, DqliteFileError, address_of, node_of, read_cluster
 from server.configuration.text_file import TextFileError, read_text
@@ -338,9 +338,7 @@ def places_of(
 ) -> list[Place]:
     """Return the members to ask. Raises click.UsageError."""
     if servers is None:
-        # The same name as `server.http.control.SOCKET`, without importing that module.
-        path = os.path.join(os.path.abspath(data_dir), "control.sock")
-        return [Place(f"unix://{path}")]
+        return [Place(f"unix://{control_socket.path_of(data_dir)}")]
     if servers.startswith("file://"):
         path = servers.removeprefix("file://")
         try:

@@ -19,6 +19,7 @@ from net.observe import duration
 from net.observe.excerpts import excerpt
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
+from server.configuration import control_socket
 from server.configuration.authentication import Authentication, auth_notices, authentication
 from server.configuration.backups import BackupSettings, backup_settings
 from server.configuration.clustering import Joined, Joining, PeerMember, peering
@@ -161,6 +162,9 @@ class Config:
     has_gateway: bool = True
     """Whether the JSON gateway is served."""
     access: Access = attrs.field(factory=Access)
+    control_socket: str = ""
+    """The absolute path of the control socket; empty for its place in the data directory."""
+    is_under_kubeadm: bool = False
     logging: LogSettings
     notices: tuple[Notice, ...]
 
@@ -222,6 +226,8 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         socket_reuse_port=read.truth("socket-reuse-port"),
         has_gateway=read.truth("enable-grpc-gateway"),
         access=Access(read.items("cors"), read.items("host-whitelist")),
+        control_socket=_control_socket(read),
+        is_under_kubeadm=read.truth("under-kubeadm"),
         logging=read_log_settings(read),
         notices=(*_notices(settings, read, listen_client), *peer_notices, *auth_notices(read)),
     )
@@ -234,6 +240,19 @@ def data_dir_of(settings: Settings) -> str:
     """Return the data directory, before the other settings are checked."""
     read = Reader(settings)
     return _data_dir(read, read.text("name"))
+
+
+def _control_socket(read: Reader) -> str:
+    given = read.text("control-socket")
+    if not given:
+        return control_socket.UNDER_KUBEADM if read.truth("under-kubeadm") else ""
+    path = os.path.abspath(given)
+    if not path.isprintable():
+        read.wrong("control-socket", "give the path of a file, as printable text.")
+    elif len(os.fsencode(path)) > control_socket.PATH_MAX:
+        most = control_socket.PATH_MAX
+        read.wrong("control-socket", f"the path of a socket has at most {most} bytes.")
+    return path
 
 
 def _check_refused(read: Reader) -> None:

@@ -97,6 +97,23 @@ _MEMBER: Final = Section(
             "data directory.",
         ),
         Flag(
+            "control-socket",
+            "text",
+            "",
+            "Socket file on which the member answers commands such as trine shell; if empty, "
+            "control.sock in the data directory. The commands find it by --data-dir.",
+            is_native=True,
+        ),
+        Flag(
+            "under-kubeadm",
+            "bool",
+            "false",
+            "The data directory is the one that kubeadm copies and rolls back. Keeps kubeadm from "
+            "overwriting it, and etcd from starting in it. --control-socket then defaults to "
+            "/run/trine/control.sock.",
+            is_native=True,
+        ),
+        Flag(
             "verify-interval",
             "duration",
             "6h0m0s",

@@ -11,7 +11,7 @@
     POST /control/sql        {"statement": "...", "database": "k8s"}    columns and rows
     POST /control/trust/..., /join    tokens and certificates: `server.trust.service`
 
-Rule: these paths exist on two listeners alone: the socket file in the data directory, which only
+Rule: these paths exist on two listeners alone: the control socket, a file that only
 its owner can open, and the peer port, where changes and SQL are for certificates of members, or
 as `server.http.peer_rules` says. Ids are hexadecimal text. A fault is `{"error": sentence}` with a
 status that is not 200; membership has etcd's texts, since etcd's own service does the work
@@ -42,6 +42,7 @@ from net.peers.identity import speaks_for
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response, internal_error
 from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Role, listen
+from server.configuration import control_socket
 from server.configuration.clustering import KnownMember
 from server.configuration.config import Config
 from server.configuration.dqlite import address_of
@@ -59,7 +60,7 @@ from server.http.documents import (
 )
 from server.http.peer_rules import change_refusal, page_refusal, sql_refusal
 
-SOCKET: Final = "control.sock"
+SOCKET: Final = control_socket.SOCKET
 CLUSTER_ID_HEADER: Final = "X-Etcd-Cluster-ID"
 TRUST: Final = "/control/trust/"
 GUEST_BYTES_MAX: Final = 8 << 10
@@ -77,8 +78,6 @@ SQL_PATIENCE_MS: Final = 2_000
 """A caller that has closed its side of the connection gets only an answer that is so quick."""
 SQL_REST_DIVISOR: Final = 10
 """A tenth of a query's time passes before the next begins: a WAL with readers cannot restart."""
-_PATH_MAX: Final = 107
-"""The kernel's bound for the name of a socket file."""
 
 Route = Callable[[Fields], Http1Response | Http1Pending]
 """Answers the body of a POST. Raises WrongRequestError."""
@@ -123,8 +122,9 @@ class Member(Protocol):
 
 def control_url(config: Config) -> ListenUrl | None:
     """Return the socket file to listen at; None if its name would be too long for the kernel."""
-    path = os.path.join(os.path.abspath(config.data_dir), SOCKET)
-    return ListenUrl("unix", path=path) if len(os.fsencode(path)) <= _PATH_MAX else None
+    path = config.control_socket or control_socket.usual_path(config.data_dir)
+    fits = len(os.fsencode(path)) <= control_socket.PATH_MAX
+    return ListenUrl("unix", path=path) if fits else None
 
 
 def listen_control(config: Config, log: Logger) -> Listener | None:
@@ -135,13 +135,15 @@ def listen_control(config: Config, log: Logger) -> Listener | None:
     url = control_url(config)
     if url is None:
         log.warn("no control socket: the path of the data directory is too long for a socket "
-                 "file; give trine shell the option -s")  # fmt: skip
+                 "file; give --control-socket, or trine shell the option -s")  # fmt: skip
         return None
     RealDisk().make_directory(config.data_dir)
-    mask = os.umask(0o177)
+    mask = os.umask(0o077)
     try:
+        os.makedirs(os.path.dirname(url.path), exist_ok=True)
+        os.umask(0o177)
         return listen(url, Role.HTTP)
-    except ListenError as fault:
+    except (ListenError, OSError) as fault:
         log.warn("no control socket; give trine shell the option -s", reason=str(fault))
         return None
     finally:

@@ -1,15 +1,29 @@
-"""Keeps etcd out of a member's data directory.
+"""Protects a member's data directory from the programs that take it for etcd's.
 
-etcd that is started there by mistake, as by `kubeadm upgrade` without its patch, would create its
-folder `member` and serve an empty store. It cannot while a plain file has that name.
+    member            a plain file: etcd cannot create its folder, and so serves no empty store
+
+With `--under-kubeadm` also:
+
+    proxy             beside the `member/` of a takeover: etcd refuses a directory that has both
+                      names, and so does not serve the data of before the takeover
+    00-no-rollback    a link to a file that anyone can read, and not even root can write
+
+After a failed upgrade kubeadm writes its copy of the directory over the files. It took that copy
+while they changed. It copies in the order of the names, and gives up at the first that it cannot
+write: the link lets it take its copy, and ends the rollback before it reaches any data.
 """
 
 import os
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from net.observe.telemetry import SILENT, Logger
 
 BAR: Final = "member"
+SECOND_BAR: Final = "proxy"
+NO_ROLLBACK: Final = "00-no-rollback"
+_UNWRITABLE: Final = "/proc/sys/kernel/ostype"
 
 
 def bar_etcd(data_dir: str, log: Logger = SILENT) -> None:
@@ -17,11 +31,31 @@ def bar_etcd(data_dir: str, log: Logger = SILENT) -> None:
 
     A command that makes a directory needs no `log`: each start of the member tries again.
     """
-    path = os.path.join(data_dir, BAR)
-    if os.path.lexists(path):
-        return
+    _keep(os.path.join(data_dir, BAR), _create, "etcd from starting in this directory", log)
+
+
+def guard_against_kubeadm(data_dir: str, log: Logger) -> None:
+    """Keep kubeadm from overwriting the data, and from starting etcd on the data of before."""
+    if os.path.isdir(os.path.join(data_dir, BAR)):
+        _keep(os.path.join(data_dir, SECOND_BAR), _create, "etcd from serving its old data", log)
+    _keep(os.path.join(data_dir, NO_ROLLBACK), _link, "kubeadm from overwriting the data", log)
+
+
+def _keep(path: str, make: Callable[[str], None], what: str, log: Logger) -> None:
     try:
-        os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
+        make(path)
     except OSError as fault:
-        log.warn("cannot create the file that keeps etcd from starting in this directory",
-                 path=path, error=fault.strerror or "")  # fmt: skip
+        log.warn(f"cannot create the file that keeps {what}", path=path, error=fault.strerror or "")
+
+
+def _create(path: str) -> None:
+    if not os.path.lexists(path):
+        os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
+
+
+def _link(path: str) -> None:
+    """Create the link. In a copy of the directory it has become a plain file."""
+    if not os.path.islink(path):
+        with suppress(FileNotFoundError):
+            os.unlink(path)
+        os.symlink(_UNWRITABLE, path)

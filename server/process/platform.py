@@ -34,11 +34,12 @@ from net.transport.reactor import Reactor
 from net.transport.sockets import EpollSockets, Sockets
 from net.transport.syncer import HelperJobs, password_thread, threads
 from net.transport.tls import ALPN_CLIENT, ALPN_GRPC, ALPN_HTTP, ServerTls, TlsConfigError
+from server.configuration import control_socket
 from server.configuration.config import Config
 from server.configuration.data_directories import has_etcd_database
 from server.http.control import listen_control
 from server.process.monitor import MemberMonitor
-from server.process.neighbours import bar_etcd
+from server.process.neighbours import bar_etcd, guard_against_kubeadm
 from server.process.peering import (
     founding,
     has_peers,
@@ -160,6 +161,7 @@ class OsPlatform:
         self._sockets: EpollSockets | None = None
         self._reactor: Reactor | None = None
         self._urls: Sequence[str] = ()
+        self._socket_files: Sequence[str] = ()
         self._encrypted: Directory | None = None
 
     def listen(self, config: Config, log: Logger, boundary: Boundary = NO_BOUNDARY) -> Sockets:
@@ -171,6 +173,7 @@ class OsPlatform:
         wanted = (*config.listen_client, *config.listen_http, *config.listen_metrics)
         bound = [str(each.url) for each in listeners if each.role is not Role.PEER]
         self._urls = bound[len(bound) - len(wanted) :]  # The control socket, if any, is first.
+        self._socket_files = [each.url.path for each in listeners if each.url.path]
         self._manager.client_urls = self._urls[: len(config.listen_client)]
         self._sockets = EpollSockets(listeners, log, boundary=boundary)
         return self._sockets
@@ -225,8 +228,22 @@ class OsPlatform:
             identity=identity, founders=founders, engine=engine, bits=self.bits,
             successor=config.successor or 0, clock_us=self.now_us,
         )  # fmt: skip
-        bar_etcd(config.data_dir, log)
+        self._mark(config, log)
         return opened
+
+    def _mark(self, config: Config, log: Logger) -> None:
+        """Leave in the open data directory what other programs look for."""
+        bar_etcd(config.data_dir, log)
+        if config.is_under_kubeadm:
+            guard_against_kubeadm(config.data_dir, log)
+        # A socket that this member could not bind may be another member's.
+        is_own = config.control_socket in self._socket_files
+        usual = control_socket.usual_path(config.data_dir)
+        try:
+            control_socket.announce(config.data_dir, config.control_socket if is_own else usual)
+        except OSError as fault:
+            log.warn("cannot note the place of the control socket; give trine shell the option -s",
+                     error=str(fault))  # fmt: skip
 
     def peers(
         self, config: Config, opened: Opened, maintenance: Maintenance, log: Logger

@@ -28,7 +28,9 @@ def test_the_patch_for_kubeadm_names_this_version_and_mounts_its_backups():
     (etcd,) = patch["spec"]["containers"]
     config = configured(environment={each["name"]: each["value"] for each in etcd["env"]})
     assert etcd["image"] == f"localhost/trine:{TRINE_VERSION}"
-    assert [each["mountPath"] for each in etcd["volumeMounts"]] == [config.backups.location.path]
+    mounts = [each["mountPath"] for each in etcd["volumeMounts"]]
+    assert mounts == [config.backups.location.path, str(Path(config.control_socket).parent)]
+    assert config.is_under_kubeadm
 
 
 @pytest.mark.peer

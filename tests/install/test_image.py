@@ -94,13 +94,15 @@ def test_the_manifest_that_kubeadm_writes_runs_in_the_image(built, bundle, netwo
         (node.root / "root/init.yaml").write_text(yaml.dump_all(versioned))
         for name in ("ca", "server", "peer"):
             node.run(f"kubeadm init phase certs etcd-{name} --config init.yaml")
-        node.run("kubeadm init phase etcd local --config init.yaml; mkdir /var/backups/trine")
+        node.run("kubeadm init phase etcd local --config init.yaml")
+        node.run("mkdir /var/backups/trine")
     files = tmp_path / "node/upper"
     manifest = other_ports((files / "etc/kubernetes/manifests/etcd.yaml").read_text())
     pod = yaml.safe_load(manifest)["spec"]
     (etcd,) = pod["containers"]
     assert etcd["image"] == IMAGE
     volumes = {each["name"]: f"{files}{each['hostPath']['path']}" for each in pod["volumes"]}
+    os.makedirs(volumes["control"], exist_ok=True)
     probes = [etcd[f"{kind}Probe"]["httpGet"] for kind in ("startup", "liveness", "readiness")]
     with container(
         bundle,

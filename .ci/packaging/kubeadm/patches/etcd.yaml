@@ -7,6 +7,7 @@ spec:
       env:
         # For the commands of kubectl exec.
         - {name: ETCD_DATA_DIR, value: /var/lib/etcd}
+        - {name: TRINE_UNDER_KUBEADM, value: "true"}
         - {name: TRINE_BACKUP_SCHEDULE, value: "0 */6 * * *"}
         - {name: TRINE_BACKUP_DIR, value: /var/backups/trine}
       resources:
@@ -21,6 +22,9 @@ spec:
         capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
       volumeMounts:
         - {name: backups, mountPath: /var/backups/trine}
+        - {name: control, mountPath: /run/trine}
   volumes:
     - name: backups
       hostPath: {path: /var/backups/trine, type: DirectoryOrCreate}
+    - name: control
+      hostPath: {path: /run/trine, type: DirectoryOrCreate}
