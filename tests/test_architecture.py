@@ -98,7 +98,7 @@ OWNERS = {
         "sim/tier_2",
     },
     "urllib3": {"server/backups"},
-    "yaml": {"server/configuration"},
+    "yaml": {"server/configuration", "server/objects"},
 }
 """Who touches which library. attrs is everywhere; a new library or a new owner is a decision."""
 

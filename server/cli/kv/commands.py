@@ -15,6 +15,7 @@ import click
 from net.pb import rpc_pb2 as pb
 from server.cli.kv import failover
 from server.cli.kv.endings import CommandError, Exit
+from server.cli.kv.formats import YAML
 from server.cli.kv.options import (
     AFTER_DASHES,
     EtcdctlCommand,
@@ -26,6 +27,7 @@ from server.cli.kv.options import (
     one_of,
     range_of,
     shared_options,
+    show_secrets_option,
 )
 from server.cli.kv.streams import Output, exit_with_reader, note, read_value
 from server.cli.kv.watching import Watch
@@ -130,19 +132,21 @@ def put(
 @_number("--max-create-rev", "Only keys created at this revision or earlier.")
 @_number("--min-mod-rev", "Only keys last changed at this revision or later.")
 @_number("--max-mod-rev", "Only keys last changed at this revision or earlier.")
+@show_secrets_option
 @shared_options
 def get(words: tuple[str, ...], print_value_only: bool, **flags: Any) -> None:
     """Print a key and its value, or all keys from KEY up to, but without, RANGE_END.
 
     A terminal gets escapes for binary data and control characters; a pipe or a file gets the exact
-    bytes. A key that does not exist prints nothing, and is no error.
+    bytes. A key that does not exist prints nothing, and is no error. With -w yaml the objects of
+    Kubernetes are printed as kubectl prints them, without the values of Secrets.
     """
     request = _range_request(words, flags)
     shown = attrs.evolve(
         format_of(flags), is_value_only=print_value_only, is_count_only=request.count_only
     )
-    if print_value_only and shown.name != "simple":
-        raise click.UsageError("--print-value-only is only for --write-out=simple")
+    if print_value_only and shown.name not in ("simple", YAML):
+        raise click.UsageError("--print-value-only is only for --write-out=simple or yaml")
     output = Output()
     answer = failover.read(
         access_from(flags),
@@ -222,6 +226,7 @@ def del_(
 @_number("--rev", "Begin with the changes of this revision, not with the next one.")
 @click.option("--prev-kv", is_flag=True, help="Print the key and value before each change too.")
 @click.option("--progress-notify", is_flag=True, help="Print the revision while nothing changes.")
+@show_secrets_option
 @shared_options
 def watch(
     words: tuple[str, ...],

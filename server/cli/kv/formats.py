@@ -1,4 +1,4 @@
-"""The output formats of etcdctl: simple, json and fields.
+"""The output formats of etcdctl: simple, json and fields; and yaml, which it lacks.
 
 Rule: pure. A format yields the bytes that etcdctl prints, in pieces no larger than one key and its
 value need, so a large range is never held twice.
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 Response: TypeAlias = pb.PutResponse | pb.RangeResponse | pb.DeleteRangeResponse | pb.WatchResponse
 FORMATS: Final = ("simple", "json", "fields")
+YAML: Final = "yaml"
+"""Only for the commands that read."""
 
 
 class Key(bytes):
@@ -35,12 +37,19 @@ class Format:
     is_hex: bool = False
     is_value_only: bool = False
     is_count_only: bool = False
+    shows_secrets: bool = attrs.field(default=False, kw_only=True)
 
     def pieces(self, response: Response) -> Iterator[bytes]:
         """Yield the output for one response."""
         if isinstance(response, pb.WatchResponse) and _is_progress(response):
-            yield b"progress notify: %d\n" % response.header.revision
-        if self.name == "simple":
+            comment = b"# " if self.name == YAML else b""
+            yield b"%sprogress notify: %d\n" % (comment, response.header.revision)
+        if self.name == YAML and isinstance(response, pb.RangeResponse | pb.WatchResponse):
+            from server.cli.kv.documents import documents  # Only this format pays for PyYAML.
+
+            has_keys = not self.is_value_only
+            yield from documents(response, has_keys=has_keys, shows_secrets=self.shows_secrets)
+        elif self.name == "simple":
             yield from self._simple(response)
         elif self.name == "fields":
             yield from self._fields(response)

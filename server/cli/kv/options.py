@@ -14,7 +14,7 @@ import click
 from core.model.keys import prefix_end
 from server.cli.client import DURATION, Access, access_of, access_options, target_of
 from server.cli.kv.endings import CommandError, Exit
-from server.cli.kv.formats import FORMATS, Format
+from server.cli.kv.formats import FORMATS, YAML, Format
 from server.cli.kv.streams import printable
 
 _INT64: Final = range(-(1 << 63), 1 << 63)
@@ -143,16 +143,29 @@ def shared_options(command: _COMMAND) -> _COMMAND:
     }
     for name, settings in flags.items():
         command = global_flag(name, **settings)(command)
-    write_out = global_flag(
-        "--write-out", "-w", default="simple", metavar="FORMAT", help="simple, json or fields."
-    )
+    formats = "simple, json or fields. For get and watch also yaml: decodes Kubernetes' objects."
+    write_out = global_flag("--write-out", "-w", default="simple", metavar="FORMAT", help=formats)
     return write_out(command)
 
 
+def show_secrets_option(command: _COMMAND) -> _COMMAND:
+    """Add `--show-secrets`. A command with this flag can write YAML."""
+    text = "With --write-out=yaml: do not hide the values of Secrets."
+    return click.option("--show-secrets", is_flag=True, help=text)(command)
+
+
 def format_of(shared: Mapping[str, Any]) -> Format:
-    """Return the output format. Raises CommandError."""
-    name = one_of("--write-out", shared["write_out"], {name: name for name in FORMATS})
-    return Format(name, is_hex=shared["hex"])
+    """Return the output format. Raises CommandError, click.UsageError."""
+    names = (*FORMATS, YAML) if "show_secrets" in shared else FORMATS
+    name = one_of("--write-out", shared["write_out"], {name: name for name in names})
+    shows_secrets = shared.get("show_secrets", False)
+    if shows_secrets and name != YAML:
+        raise click.UsageError("--show-secrets is only for --write-out=yaml: others hide nothing")
+    for flag in ("hex", "keys_only", "count_only"):
+        if name == YAML and shared.get(flag):
+            other = flag.replace("_", "-")
+            raise click.UsageError(f"--{other} and --write-out=yaml exclude each other: choose one")
+    return Format(name, is_hex=shared["hex"], shows_secrets=shows_secrets)
 
 
 def access_from(shared: Mapping[str, Any], *, pings: bool = False) -> Access:

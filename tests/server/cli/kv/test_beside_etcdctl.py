@@ -38,7 +38,7 @@ ONCE = (
     "put k v --ignore-value", "put absent --ignore-value", "put k <LARGE", "put k <HUGE",
     "get", "get ''", "get a b --prefix", "get a --prefix --from-key", "get a --rev=999999",
     "get a --keys-only --count-only", "get a --print-value-only -w json", "get a --limit=x",
-    "get a --order=up", "get a --sort-by=size", "get a --consistency=x", "get a -w yaml",
+    "get a --order=up", "get a --sort-by=size", "get a --consistency=x", "get a -w toml",
     "get a -w table", "get a --min-mod-rev=3 --max-mod-rev=2", "get a --absent",
     "get a --cacert=absent.crt", "del", "del a b c", "del a b --from-key",
     "watch", "watch a b --prefix", "watch b a", "del '' --prefix",
