@@ -132,6 +132,8 @@ RPCS: Final[Mapping[str, Rpc]] = {
     _AUTH + "RoleRevokePermission": _auth("change", "AuthRoleRevokePermission"),
     "/trinepb.Doctor/Examine": _diagnostic("serve_doctor", Caller.ANYONE),
     "/trinepb.Doctor/CountHistory": _diagnostic("serve_doctor", Caller.ANYONE),
+    "/trinepb.History/Times": _diagnostic("serve_doctor", Caller.ROOT),
+    "/trinepb.History/LogUndo": _diagnostic("serve_doctor", Caller.ROOT),
     "/v3lockpb.Lock/Lock": _CONCURRENCY,
     "/v3lockpb.Lock/Unlock": _CONCURRENCY,
     _ELECTION + "Campaign": _CONCURRENCY,

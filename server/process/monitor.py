@@ -6,6 +6,8 @@ loaded and done only when it is asked for. The simulator has no monitor.
 
 from __future__ import annotations
 
+import os
+import time
 from collections.abc import Callable
 from functools import cached_property, partial
 from math import ceil
@@ -28,11 +30,14 @@ from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
 from server.process.peering import LogRoster, first_contacts
 from server.process.recover import Directory, Opened, restored_for
+from server.process.timekeeper import CONFIRM_MS, Timekeeper
 
 if TYPE_CHECKING:
     from server.doctor.service import DoctorService
+    from server.history.service import HistoryService
 
 _UPGRADE_LOG_MS = 60_000
+_OF_HISTORY = ("Times", "LogUndo")
 
 
 class MemberMonitor:
@@ -64,11 +69,20 @@ class MemberMonitor:
             self._storage = LowStorage(watch, endpoint.port, stop, log, self._votes)
         self._ticks = 0
         self._applied_index = 0
+        driver = opened.driver
+        self._timekeeper = Timekeeper(
+            revision=lambda: driver.node.state.revision,
+            leadership=lambda: (driver.engine.role.term, driver.engine.role.leader),
+            confirm=self._confirm,
+            time_ms=lambda: time.time_ns() // 1_000_000,
+        )
+        self._timekeeper.tick()
         nursery.start_soon(self._watch_threads)
 
     def tick(self) -> None:
         """Do what is due. Call it once a second."""
         self._ticks += 1
+        self._timekeeper.tick()
         is_sample_due = not self._ticks % SAMPLE_S
         if is_sample_due:
             self._instruments.history.add(self._instruments.sample())
@@ -94,6 +108,11 @@ class MemberMonitor:
         storage = self._storage
         if storage is not None and not self._ticks % ceil(storage.setting.interval_ms / 1000):
             storage.check(self._free_bytes())
+
+    def _confirm(self, then: Callable[[bool], None]) -> None:
+        handle = self._endpoint.port
+        handle.ask_barrier(then, time.monotonic_ns() // 1_000_000 + CONFIRM_MS)
+        handle.wake()
 
     def _votes(self) -> bool:
         node = self._opened.driver.node
@@ -130,6 +149,17 @@ class MemberMonitor:
         wake, boundary = endpoint.port.wake, endpoint.port.boundary
         return DoctorService(driver.node, examiner, history, self._nursery, wake, boundary)
 
+    @cached_property
+    def history(self) -> HistoryService:
+        """What answers `trine history`, `diff` and `undo`; its code is loaded at the first use."""
+        from server.history.service import HistoryService
+
+        backups = self._config.backups
+        path = "" if backups is None else backups.location.path
+        if backups is not None and not backups.location.is_bucket:
+            path = os.path.abspath(path)
+        return HistoryService(self._timekeeper, path, self._log)
+
 
 class MonitorRequests:
     """Passes requests to the monitor, which a platform starts once the member runs, or never."""
@@ -154,8 +184,10 @@ class MonitorRequests:
         return None if self._monitor is None else self._monitor.doctor.answer(request)
 
     def examine(self, asked: DoctorRequest) -> None:
-        """Answer a call of the service Doctor."""
+        """Answer a call of the services Doctor and History."""
         if self._monitor is None:
             asked.call.fail(Failure(UNIMPLEMENTED, f"unknown method {asked.method}"))
+        elif asked.method in _OF_HISTORY:
+            self._monitor.history.answer(asked)
         else:
             self._monitor.doctor.begin(asked)
