@@ -86,7 +86,7 @@ def check_snapshot(path: _Path, *, encryption_key_file: _Path | None = None) -> 
 
 
 def restore_snapshot(
-    path: _Path, configuration: Configuration, *, bump_revision: int = snapshot.BUMP_REVISION
+    path: _Path, configuration: Configuration, *, bump_revision: int | None = None
 ) -> int:
     """Create the data directory of a member of a new cluster from a snapshot; return its revision.
 
@@ -107,7 +107,7 @@ def restore_snapshot(
     with _reported():
         return restore_member(
             os.fspath(path), member, disk_of(config.encryption.source),
-            bump_revision=bump_revision, mark_compacted=bump_revision > 0,
+            bump_revision=bump_revision, mark_compacted=bump_revision != 0,
         )  # fmt: skip
 
 

@@ -97,12 +97,15 @@ def restore(
     founders: bytes = b"",
     disk: Disk | None = None,
     vfs: str | None = None,
+    raised: Callable[[int], int] | None = None,
 ) -> Meta:
     """Write a data directory of a new cluster whose store is generation 1; return its facts.
 
     `source` is anything that `open_source` takes. Applied index and term stay the source's: a new
     journal starts after them. `founders` are the members of the new cluster
     (`net.event_loop.founding.to_pack`); without them the first start takes them from its flags.
+    `raised` maps the source's revision to the new one, in place of `bump_revision`; members for
+    which it gives different revisions have different lineages, and so do not form a cluster.
     Raises StoreError for a directory that is not empty, a source that is not whole, or a bumped
     revision without `mark_compacted`, since clients would see revisions without changes.
     """
@@ -117,7 +120,12 @@ def restore(
     with closing(open_source(source, disk, is_hashed=is_hashed, vfs=vfs)) as opened:
 
         def facts() -> Meta:
-            return _bumped(meta_of(opened, identity, founders), bump_revision, mark_compacted)
+            made = meta_of(opened, identity, founders)
+            bump = bump_revision if raised is None else raised(made.revision) - made.revision
+            if bump != bump_revision:
+                lineage = _lineage(opened.digest + b"%d" % bump, identity.cluster_id)
+                made = attrs.evolve(made, notes={**made.notes, **lineage})
+            return _bumped(made, bump, mark_compacted)
 
         return write_store(opened, disk, directory, facts, vfs=vfs)
 

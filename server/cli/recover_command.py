@@ -14,6 +14,7 @@ from secrets import randbits
 from typing import NoReturn
 
 import click
+from click.core import ParameterSource
 
 from core.model.members import Member, MemberRole
 from net.disk import DiskLocked, RealDisk
@@ -38,6 +39,7 @@ from server.process.disaster_recovery import (
     is_interrupted,
     rebuild,
 )
+from server.process.raising import Raised, Raising, read_note, write_note
 from server.process.recover import RefusedToStartError
 
 
@@ -119,6 +121,9 @@ def _recover(
         return
     held = holding(places)
     own = _member(held, peer_urls)
+    if _is_default("bump_revision") and bump_revision:
+        raising = Raising(earlier=read_note(places.data), is_alone=True)
+        bump_revision = raising(held.revision) - held.revision
     for line in told(places, held, own, bump_revision):
         say(line)
     if not is_meant:
@@ -133,6 +138,9 @@ def _recover(
         mark_compacted=mark_compacted,
         stamp=stamp,
     )
+    done = Raised(source=facts.revision - bump_revision, revision=facts.revision)
+    if bump_revision and (problem := write_note(places.data, done)):
+        tell("recover", problem)
     click.echo(
         f"\nDone: a cluster of one member at revision {facts.revision}. The old files are in "
         f"{os.path.join(places.data, BACKUP + stamp)}: delete them once the new cluster works.\n"
@@ -140,6 +148,11 @@ def _recover(
         "directories. If their flags still say --initial-cluster-state=new, they form a second\n"
         "cluster, without data."
     )
+
+
+def _is_default(option: str) -> bool:
+    context = click.get_current_context(silent=True)
+    return context is not None and context.get_parameter_source(option) is ParameterSource.DEFAULT
 
 
 def told(places: Places, held: Holding, own: Member, bump_revision: int) -> Iterator[str]:

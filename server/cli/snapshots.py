@@ -12,7 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
-from typing import Final, NamedTuple, NoReturn, TypeVar
+from typing import Final, Literal, NamedTuple, NoReturn, TypeVar
 
 import click
 
@@ -37,9 +37,11 @@ from server.cli.output import Advance, json_text, progress, table, tell
 from server.configuration.atomic_files import replace_file
 from server.configuration.data_directories import CERTS, K8S_DQLITE, has_etcd_database, owner_of
 from server.configuration.memory import size_text
+from server.configuration.numbers import whole
 from server.configuration.urls import UrlError, advertised
 from server.process import identity
 from server.process.neighbours import bar_etcd
+from server.process.raising import Raised, Raising, read_note, write_note
 
 TRAILER_BYTES: Final = 32
 FORMAT: Final = "trine-snapshot-format", "trine"
@@ -212,6 +214,14 @@ def _status_text(found: Status, write_out: str) -> str:
     return table(columns, [row])
 
 
+def _raise_to(_context: object, _option: object, text: str | None) -> int | Literal["now"] | None:
+    if text is None or text == "now":
+        return None if text is None else "now"
+    if (revision := whole(text, (1 << 63) - 1)) is None:
+        raise click.BadParameter('give "now", or a revision.')
+    return revision
+
+
 @snapshot.command(short_help="Create a data directory from the snapshot PATH.")
 @click.argument("path", type=click.Path(exists=True))
 @click.option("--data-dir", default=None, help="Directory to create; it must not contain data. "
@@ -252,7 +262,15 @@ def _status_text(found: Status, write_out: str) -> str:
     type=click.IntRange(min=0),
     default=None,
     help="How much to raise the revision, so that it exceeds all that clients have seen.  "
-    f"[default: {BUMP_REVISION}; 0 for a data directory, which has all that they saw]",
+    f"[default: {BUMP_REVISION}, from the data's revision or from that of an earlier restore into "
+    "--data-dir; 0 for a data directory, which has all that they saw]",
+)
+@click.option(
+    "--raise-to",
+    metavar="now|REVISION",
+    callback=_raise_to,
+    help="Instead: begin at this revision. now takes one from the clock, which is above those of "
+    "all earlier restores on any machine; give the other members the revision that it prints.",
 )
 @click.option(
     "--mark-compacted/--no-mark-compacted",
@@ -273,6 +291,7 @@ def restore(
     initial_cluster_token: str,
     bump_revision: int | None,
     mark_compacted: bool | None,
+    raise_to: int | Literal["now"] | None = None,
 ) -> None:
     """Create the data directory of a new cluster from the snapshot PATH.
 
@@ -285,21 +304,23 @@ def restore(
     """
     del initial_memory_map_size  # bbolt's; runbooks of etcdutl may have it.
     is_directory = os.path.isdir(path) and owner_of(path) != K8S_DQLITE
-    if bump_revision is None:
-        bump_revision = 0 if is_directory else BUMP_REVISION
+    if raise_to is not None and bump_revision is not None:
+        raise click.UsageError("give --raise-to or --bump-revision, not both.")
+    if is_directory and raise_to is None and bump_revision is None:
+        bump_revision = 0
     if mark_compacted is None:
-        mark_compacted = bump_revision > 0 or not is_directory
+        mark_compacted = bump_revision != 0 or not is_directory
     directory = data_dir or f"{name}.trine"
     member = NewMember(
         name, directory, wal_dir, initial_cluster, initial_advertise_peer_urls,
         initial_cluster_token,
     )  # fmt: skip
     try:
-        cautions = list(_cautions(path, directory, bump_revision))
+        cautions = list(_cautions(path, directory))
         revision = restore_member(
             path, member, given_disk(),
             bump_revision=bump_revision, mark_compacted=mark_compacted,
-            is_hashed=not skip_hash_check,
+            is_hashed=not skip_hash_check, raise_to=raise_to, caution=cautions.append,
         )  # fmt: skip
     except (StoreError, KeyMissing) as fault:
         _fail("restore", str(fault))
@@ -310,7 +331,7 @@ def restore(
         tell("snapshot restore", sentence)
 
 
-def _cautions(path: str, directory: str, bump_revision: int) -> Iterator[str]:
+def _cautions(path: str, directory: str) -> Iterator[str]:
     """Yield what a restore cannot see to by itself."""
     if has_etcd_database(path) and owner_of(path) == "etcd":
         with closing(EtcdDirectory(RealDisk(), path)) as source:
@@ -322,11 +343,6 @@ def _cautions(path: str, directory: str, bump_revision: int) -> Iterator[str]:
             )
         if may_have_v2_keys(path, os.path.join(path, LOG)):
             yield "Keys of etcd's v2 API were not restored: Trine does not serve that API."
-    if bump_revision:
-        yield (
-            "If clients use this cluster and you restore again, give --bump-revision "
-            f"{bump_revision + BUMP_REVISION}: else the revision may go back."
-        )
     yield (
         f"A snapshot has no certificates. If the old data directory has {CERTS}, copy that folder "
         f"into {directory} before the start: without it the member serves without TLS."
@@ -349,12 +365,15 @@ def restore_member(
     member: NewMember,
     disk: Disk,
     *,
-    bump_revision: int,
+    bump_revision: int | None,
     mark_compacted: bool,
     is_hashed: bool = True,
+    raise_to: int | Literal["now"] | None = None,
+    caution: Callable[[str], None] = lambda _sentence: None,
 ) -> int:
     """Create a member's data directory from a snapshot; return its revision.
 
+    Without `bump_revision`, `server.process.raising` chooses the revision.
     Raises click.UsageError, StoreError, KeyMissing and OSError.
     """
     # Imported here, so that the other commands start without loading the member.
@@ -367,19 +386,37 @@ def restore_member(
     members = sorted(Member(ids[each], each, tuple(urls)) for each, urls in founders.items())
     if member.wal_dir is not None:
         _prepare_journal(member.wal_dir)
+    raising = None if bump_revision is not None else Raising(
+        earlier=read_note(member.data_dir),
+        is_alone=len(members) == 1,
+        to=None if raise_to == "now" else raise_to,
+        now_ms=time.time_ns() // 1_000_000 if raise_to == "now" else None,
+    )  # fmt: skip
+    sources: list[int] = []
+
+    def raised(revision: int) -> int:
+        sources.append(revision)
+        return revision + (bump_revision or 0) if raising is None else raising(revision)
+
     with readable(path) as source:
         facts = restore_store(
             source,
             member.data_dir,
             identity=Identity(identity.cluster_id(list(ids.values())), ids[member.name]),
-            bump_revision=bump_revision,
+            bump_revision=BUMP_REVISION if bump_revision is None else bump_revision,
+            raised=raised,
             mark_compacted=mark_compacted,
             is_hashed=is_hashed,
             founders=to_pack(members),
             disk=disk,
         )
+    done = Raised(source=sources[-1], revision=facts.revision)
     if os.path.isfile(path):
-        record_origin(member.data_dir, path, facts.revision - bump_revision, int(time.time()))
+        record_origin(member.data_dir, path, done.source, int(time.time()))
+    if done.revision > done.source and (problem := write_note(member.data_dir, done)):
+        caution(problem)
+    if raising is not None and (advice := raising.advice(done)):
+        caution(advice)
     # A directory with this file is not new, so flags about new clusters have no effect.
     replace_file(member.data_dir, "format", format_text(disk))
     bar_etcd(member.data_dir)

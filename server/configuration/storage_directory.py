@@ -27,6 +27,7 @@ from net.transport.tls import TlsOptions
 from server.configuration import dqlite
 from server.configuration.clustering import Joining, PeerMember, is_local
 from server.configuration.config import Config, ConfigError
+from server.configuration.control_socket import SOCKET
 from server.configuration.dqlite import DqliteFileError, Init, NodeInfo
 from server.configuration.parsing import Reader
 from server.configuration.preflight import is_begun
@@ -181,9 +182,13 @@ def _init(data_dir: str) -> Init | None:
     raise DqliteFileError(_existing(dqlite.INFO))
 
 
+_LEFT_BY_A_START: Final = (SOCKET, "LOCK", "format", f"{dqlite.JOIN}.new")
+"""What a first start that was killed before it had any data may have created."""
+
+
 def _check_empty(data_dir: str) -> None:
     for name in sorted(os.listdir(data_dir)):
-        if name not in dqlite.EXPECTED_AT_INIT:
+        if name not in dqlite.EXPECTED_AT_INIT and name not in _LEFT_BY_A_START:
             raise DqliteFileError(_existing(name))
 
 

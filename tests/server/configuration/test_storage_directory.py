@@ -185,6 +185,13 @@ def test_a_member_that_had_joined_without_data_asks_those_it_knew(tmp_path: Path
     assert adopted(where).joining == Joining(("h:1",), "127.0.0.1:29001")
 
 
+@pytest.mark.parametrize("left", ["control.sock", "LOCK", "join.new"])
+def test_a_first_start_that_was_killed_can_be_repeated(left: str, tmp_path: Path) -> None:
+    where = directory(tmp_path, init_yaml=FIRST)
+    (Path(where) / left).touch()
+    assert adopted(where).is_dqlites
+
+
 def test_an_init_among_other_data_is_refused_as_k8s_dqlite_does(tmp_path: Path) -> None:
     where = directory(tmp_path, init_yaml=FIRST, zzz="")
     sentence = (
