@@ -41,6 +41,13 @@ SLOW = frozenset(
     }
 )
 """These need root, and are skipped without it."""
+AS_ROOT = SLOW | {
+    "ipv6-client-of-0.0.0.0",
+    "kubeadm-directory-of-user-etcd",
+    "own-url-by-another-name",
+    "restore-drops-tls",
+}
+"""So do those with a namespace of their own, or with another owner of their files."""
 
 
 @frozen
@@ -95,7 +102,7 @@ def outcomes(
 def test_a_member_does_right(
     case: str, etcdctl: Path, outcomes: Mapping[str, Future[Outcome]]
 ) -> None:
-    if case in SLOW and os.geteuid():
+    if case in AS_ROOT and os.geteuid():
         pytest.skip("it needs root")
     outcome = outcomes[case].result()
     if outcome.code != RIGHT:
