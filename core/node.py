@@ -6,10 +6,11 @@ It routes inputs to its parts, and tells them of time, leaders and snapshots:
     proposals   who waits for which proposal
     applier     applies the log, and answers
     queries     holds reads until they are linearizable, and answers or forwards them
+    quotas, room   counts and limits by prefix; compaction for room, and the end of NOSPACE
     hub, lessor, membership   watchers, lease deadlines, changes of members
 
 `work` does one bounded slice of background work: watch catch-up first, then long reads and
-postponed requests, then freeing after a compaction, then deltas of superseded versions.
+postponed requests, then counting, then freeing after a compaction, then deltas of superseded versions.
 
 INV-APPLY-ONCE: an index is applied once, in order. INV-REPLY-AFTER-COMMIT: a command is answered
 when it is applied, and it is applied when the log has it durably.
@@ -20,7 +21,7 @@ from itertools import chain
 
 from core.apply.agreement import MARK_EVERY, Agreement, Mark
 from core.apply.auth import AuthChanged, TokenIssued
-from core.apply.machine import Applied, LeaseGone, LeaseGranted
+from core.apply.machine import Applied, CompactedTo, LeaseGone, LeaseGranted
 from core.apply.packs import Applier
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.permissions import watch_refusal
@@ -51,6 +52,8 @@ from core.model.tuples import new
 from core.mvcc.compaction import is_scrubbed
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
+from core.quotas.prefix_quotas import PrefixQuotas
+from core.quotas.room import Room
 from core.requests.admission import change_refusal
 from core.requests.commands import Commands
 from core.requests.pending_proposals import PendingProposals
@@ -76,6 +79,8 @@ class Node:
         self.lessor = Lessor()
         self.tokens = Tokens(config.token_ttl_s)
         self.counts = PageCounts()
+        self.quotas = PrefixQuotas(state, config)
+        self.room = Room(config)
         self.agreement = Agreement()
         """State hashes of this member and of the others, which the shell reports."""
         self.leading_term = 0
@@ -87,7 +92,9 @@ class Node:
         """The effects of the current step. All parts append to this one list."""
         effects = self._effects
         reads = PendingReads(config.origin >> 3)  # Far below 2^62, the wire's limit for numbers.
-        self.proposals = PendingProposals(config.origin, effects, self._expiry_ended)
+        self.proposals = PendingProposals(
+            config.origin, effects, self._expiry_ended, self.room.ended
+        )
         self.failed = self.proposals.failed
         self.membership = MembershipQueue(config, self._propose_change)
         self.commands = Commands(self, effects, self.proposals, reads, self.membership)
@@ -174,8 +181,12 @@ class Node:
         self._effects += self.queries.long_reads.step(state, self.counts)
         for asked in admission.reads.release():
             self.queries.answer(asked)
-        if scrubs and not is_scrubbed(state):
-            self.applier.scrub()
+        quotas, frees = self.quotas, scrubs and not is_scrubbed(state)
+        if state.change_count >= quotas.due_at or (frees and quotas.needs_compacted):
+            quotas.work()
+        if frees:
+            if not quotas.needs_compacted:
+                self.applier.scrub()
         elif state.change_count >= state.deltas.due_at:
             state.deltas.step(state.changes, state.index.history, state.change_count)
         return self._drain()
@@ -195,7 +206,7 @@ class Node:
         state = self.state
         if state.change_count >= state.deltas.due_at or (scrubs and not is_scrubbed(state)):
             return True
-        if self.hub.unsynced and self.hub.has_work():
+        if state.change_count >= self.quotas.due_at or (self.hub.unsynced and self.hub.has_work()):
             return True
         return self.queries.long_reads.has_work() or self.commands.admission.has_work()
 
@@ -272,17 +283,13 @@ class Node:
             self.agreement.applied(Mark(index, state.state_hash()))
         if changes:
             self.hub.publish(state, changes)
-            if state.resident_bytes >= self.config.quota_bytes and any(
-                change.version for change in changes
-            ):
-                # Each member admits writes by its own quota: those that others admitted used up
-                # this member's.
-                self.commands.raise_nospace()
+            if state.resident_bytes >= self.room.tight_bytes:
+                self.commands.keep_room(changes)
         if queries.pending.waiting or queries.forwarded.early:
             queries.answer_up_to(index)
 
     def note_facts(self, applied: Applied) -> None:
-        """Tell the lessor and the tokens what a command has changed."""
+        """Tell the lessor, the tokens and the limits what a command has changed."""
         for fact in applied.facts:
             if isinstance(fact, LeaseGranted):
                 if self.leading_term:
@@ -290,10 +297,15 @@ class Node:
             elif isinstance(fact, LeaseGone):
                 self.lessor.forget(fact.id)
                 self.queries.wake_keepalives(fact.id)
+                self.quotas.on_freed()
+            elif isinstance(fact, CompactedTo):
+                self.quotas.on_freed()
             elif isinstance(fact, TokenIssued):
                 self.tokens.issue(self.state.auth, *fact, self.now_ms)
-            elif isinstance(fact, AuthChanged) and not self.state.auth.enabled:
-                self.tokens.clear()
+            elif isinstance(fact, AuthChanged):
+                self.quotas.on_settings()
+                if not self.state.auth.enabled:
+                    self.tokens.clear()
 
     def _expiry_ended(self, expiry: LeaseExpire) -> None:
         # The id may belong to a later lease by now, whose own expiry is still open.
@@ -372,6 +384,7 @@ class Node:
             self.tokens.clear()
         self.state = given.state
         self.counts = PageCounts()
+        self.quotas.on_installed(self.state)
         self.agreement.restarted()
         self.hub.follow(self.state, published_revision)
         self.applier.answer_physical()
@@ -394,6 +407,9 @@ class Node:
         for other in (self.hub.next_tick_ms, self._timeouts.next_due_ms(), members_ms, rest_ms):
             if other is not None and (due is None or other < due):
                 due = other
+        if self.state.alarms:
+            relief_ms = self.room.next_due_ms(self.state, is_leader=bool(self.leading_term))
+            due = min((each for each in (due, relief_ms) if each is not None), default=None)
         return due
 
     def on_tick(self, given: inputs.Ticked) -> None:
@@ -405,12 +421,23 @@ class Node:
         for lease in self.lessor.tick(given.now_ms, self.state.leases):
             self.proposals.propose_own(LeaseExpire(lease.id, self.leading_term, lease.generation))
         self.state.deltas.tick()
+        self.quotas.tick()
+        if self.state.alarms:
+            self._relieve(given.now_ms)
         self.hub.tick(self.state, given.now_ms)
         self._effects += self.membership.keep(
             Leadership(self.state, self.leading_term, self.leader)
         )
         if self.leading_term:
             self._effects += self.hand_over.transfers(self.state, given.now_ms)
+
+    def _relieve(self, now_ms: int) -> None:
+        """Compact, or end a NOSPACE alarm, as far as the settings allow."""
+        is_leader, has_disk_room = bool(self.leading_term), self.hand_over.has_room
+        step = self.room.relief(
+            self.state, now_ms, is_leader=is_leader, has_disk_room=has_disk_room
+        )
+        self.proposals.propose_upkeep(step)
 
     def _time_out(self, now_ms: int) -> None:
         """Answer overdue requests with "request timed out"; end streams that require a leader."""

@@ -1,6 +1,6 @@
 """The settings of one member's core: admission limits, timeouts, and its published attributes."""
 
-from attrs import frozen
+from attrs import field, frozen
 
 
 @frozen
@@ -39,3 +39,9 @@ class NodeConfig:
     """Whether release 0.1.0 created this data directory."""
     replaces_directories: bool = True
     """Whether, as leader, it replaces lost and outdated data directories without an operator."""
+    limits: tuple[tuple[str, str], ...] = field(default=(), kw_only=True)
+    """(prefix, size) of each limit of its flags, as `core.quotas.limits` reads them."""
+    compacts_for_room: bool = field(default=False, kw_only=True)
+    """Whether it compacts before history fills the quota (`core.quotas.room`)."""
+    disarms_nospace: bool = field(default=False, kw_only=True)
+    """Whether it ends its NOSPACE alarm once there is room."""

@@ -142,6 +142,17 @@ class ChangeLog:
                     found += entry[: count - len(found)]
         return found[:count]
 
+    def entries_from(self, revision: int, count: int) -> tuple[list[Entry | None], Sequence[int]]:
+        """Return up to `count` entries from a revision of the log on, and their `superseded`."""
+        entries: list[Entry | None] = []
+        superseded = array("q")
+        while len(entries) < count and (at := revision + len(entries)) <= self.last:
+            chunk, begin = self._chunks[at >> _SHIFT], at & _MASK
+            end = begin + count - len(entries)
+            entries += chunk.entries[begin:end]
+            superseded += chunk.superseded[begin:end]
+        return entries, superseded
+
     def count_from(self, revision: int) -> int:
         """Return the number of changes from an uncompacted revision to the head. O(1)."""
         first, last = self._entry(max(revision, self.first)), self._entry(self.last)

@@ -6,7 +6,7 @@ Commands that no limit can refuse need no check of their own, and are proposed a
 from collections.abc import Callable, Sequence
 from operator import itemgetter
 
-from core.apply.machine import grows
+from core.apply.machine import grows, plain
 from core.auth.permissions import refusal
 from core.cluster.pending_change import MembershipQueue
 from core.events.effects import Effect, Reply
@@ -22,6 +22,7 @@ from core.model.limits import (
     PROPOSALS_WAITING_MAX,
 )
 from core.model.operations import AlarmKind, AlarmSet, AuthenticatedCommand, Command, Recheck
+from core.model.records import Version
 from core.mvcc.quota import cost_of
 from core.requests.admission import Admission, are_harmless, is_harmless
 from core.requests.early_refusals import early_refusal, lacks_space
@@ -45,6 +46,7 @@ class Commands:
     ) -> None:
         self.admission = Admission(node.config.request_bytes_max, proposals.waiters)
         self._node = node
+        self._quotas = node.quotas
         self._effects = effects
         self._proposals = proposals
         self._reads = reads
@@ -58,10 +60,13 @@ class Commands:
             failure := self._limit_refusal(command, size_bytes)
         ):
             self._effects.append(Reply(token, failure))
-        elif (state.alarms and lacks_space(state, command)) or (
-            state.auth.enabled and refusal(state, command)
+        elif (
+            (state.alarms and lacks_space(state, command))
+            or (state.auth.enabled and refusal(state, command))
+            or (state.resident_bytes >= self._quotas.judges_from_bytes and self._is_limited(given))
         ):
-            # This member may lag behind a grant or a disarm: check again after a linearizable read.
+            # This member may lag behind a grant, a disarm, a deletion or the creation of the key:
+            # check again after a linearizable read.
             self._reads.gather(QueryReceived(token, Recheck(command)))
         else:
             self._offer(token, command)
@@ -69,11 +74,13 @@ class Commands:
     def admits_all(self, commands: Sequence[CommandReceived]) -> bool:
         """Whether `on_command` would propose each of these at once, so they may be one batch."""
         state, largest = self._node.state, max(map(_size_bytes, commands))
+        may_be_limited = state.resident_bytes >= self._quotas.judges_from_bytes
         return not (
             state.alarms
             or self._may_reach_a_limit(len(commands), largest)
             or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX
             or (state.auth.enabled and any(refusal(state, each.command) for each in commands))
+            or (may_be_limited and any(map(self._is_limited, commands)))
         ) and are_harmless(commands)
 
     def on_commands(self, given: CommandsReceived) -> None:
@@ -82,11 +89,25 @@ class Commands:
         self._proposals.add_all(tokens, commands)
 
     def recheck(self, token: object, command: Command) -> None:
-        """Check auth and NOSPACE again after a linearizable read; refuse or propose the command."""
-        if refused := early_refusal(self._node.state, command):
+        """Check auth, NOSPACE and limits again after a linearizable read; refuse or propose."""
+        refused = early_refusal(self._node.state, command) or self._quotas.refuse(plain(command))
+        if refused:
             self._effects.append(Reply(token, refused))
         else:
             self._offer(token, command)
+
+    def keep_room(self, changes: Sequence[Version]) -> None:
+        """After a pack that leaves little room: compact, or raise the alarm if there is none."""
+        node = self._node
+        state = node.state
+        # Each member admits writes by its own quota: those that others admitted may have used up
+        # this member's.
+        is_used_up = state.resident_bytes >= node.config.quota_bytes
+        if is_used_up and not node.room.fits(state, 0):
+            if any(change.version for change in changes):
+                self.raise_nospace()
+        elif is_used_up or node.leading_term:
+            self._proposals.propose_upkeep(node.room.compaction(state))
 
     def raise_nospace(self) -> None:
         """Propose the alarm NOSPACE for this member."""
@@ -99,6 +120,10 @@ class Commands:
         state = self._node.state
         is_known = bool(state.members) or self._node.config.are_members_fixed
         return is_known and self._membership.all_read(state, LONG_ENTRY_KIND)
+
+    def _is_limited(self, given: CommandReceived) -> bool:
+        """Whether the limit of a prefix refuses a command at this member's state."""
+        return self._quotas.refusing(plain(given.command)) is not None
 
     def _may_reach_a_limit(self, count: int, size_bytes: int) -> bool:
         """Whether `_limit_refusal` may refuse one of `count` commands of at most this size."""
@@ -115,9 +140,13 @@ class Commands:
         clients = len(proposals.waiters) - proposals.own_count
         if clients >= PROPOSALS_WAITING_MAX and type(command) is not AlarmSet:
             return errors.TOO_MANY_REQUESTS
-        if grows(command) and state.resident_bytes + cost_of(command) >= config.quota_bytes:
-            self.raise_nospace()
-            return errors.NO_SPACE
+        cost_bytes = cost_of(command)
+        if grows(command) and state.resident_bytes + cost_bytes >= config.quota_bytes:
+            if not self._node.room.fits(state, cost_bytes):
+                self.raise_nospace()
+                return errors.NO_SPACE
+            if size_bytes <= config.request_bytes_max:
+                proposals.propose_upkeep(self._node.room.compaction(state, cost_bytes))
         return errors.REQUEST_TOO_LARGE if size_bytes > config.request_bytes_max else None
 
     def _offer(self, token: object, command: Command) -> None:

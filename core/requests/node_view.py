@@ -5,6 +5,8 @@ from typing import Protocol
 from core.model.settings import NodeConfig
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
+from core.quotas.prefix_quotas import PrefixQuotas
+from core.quotas.room import Room
 
 
 class NodeView(Protocol):
@@ -13,6 +15,8 @@ class NodeView(Protocol):
     state: State
     counts: PageCounts
     config: NodeConfig
+    quotas: PrefixQuotas
+    room: Room
     leading_term: int
     leader: int
     now_ms: int

@@ -1,7 +1,7 @@
 """The one table of this member's proposals without an outcome, and of who waits for each.
 
-A waiter is a client's token, or the member's own command: a `LeaseExpire` or an `AlarmSet`. It
-leaves the table once: when its proposal is applied, refused, lost or overdue.
+A waiter is a client's token, or the member's own command: a `LeaseExpire`, an `AlarmSet` or a
+`Compact`. It leaves the table once: when its proposal is applied, refused, lost or overdue.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -13,7 +13,7 @@ from core.model.answers import Answer
 from core.model.codec import Proposed, encode
 from core.model.errors import TIMED_OUT, Failure
 from core.model.members import Change
-from core.model.operations import AlarmKind, AlarmSet, Command, LeaseExpire
+from core.model.operations import AlarmKind, AlarmSet, Command, Compact, LeaseExpire
 from core.model.tuples import new
 from core.mvcc.state import State
 
@@ -22,7 +22,11 @@ class PendingProposals:
     """Numbers this member's proposals, and tells each waiter its outcome."""
 
     def __init__(
-        self, origin: int, effects: list[Effect], expiry_ended: Callable[[LeaseExpire], None]
+        self,
+        origin: int,
+        effects: list[Effect],
+        expiry_ended: Callable[[LeaseExpire], None],
+        upkeep_ended: Callable[[AlarmSet | Compact, Answer], None],
     ) -> None:
         self.waiters: dict[int, object] = {}
         """By sequence number."""
@@ -34,20 +38,22 @@ class PendingProposals:
         """Proposals up to this sequence number are overdue: the shell must not send them now."""
         self.failed: list[object] = []
         """The waiters of proposals that ended unapplied. The shell counts and removes them."""
-        self._alarm_sequence = 0
+        self._upkeep: dict[type, int] = {}
+        """The sequence number of this member's own `AlarmSet` and `Compact`, while they wait."""
         self._origin = origin
         self._effects = effects
         self._expiry_ended = expiry_ended
+        self._upkeep_ended = upkeep_ended
 
     @property
     def count(self) -> int:
         """Number of clients' proposals and expiries."""
-        return len(self.waiters) - (self._alarm_sequence in self.waiters)
+        return len(self.waiters) - len(self._upkeep)
 
     def is_for_client(self, sequence: int) -> bool:
         """Whether a client waits for a proposal."""
         waiter = self.waiters.get(sequence)
-        return waiter is not None and type(waiter) not in (LeaseExpire, AlarmSet)
+        return waiter is not None and type(waiter) not in (LeaseExpire, AlarmSet, Compact)
 
     # Proposing.
 
@@ -78,7 +84,7 @@ class PendingProposals:
             self._effects.append(ProposeChange(sequence, payload, command, change))
         return sequence
 
-    def propose_own(self, command: LeaseExpire | AlarmSet) -> int:
+    def propose_own(self, command: LeaseExpire | AlarmSet | Compact) -> int:
         """Propose a command for which this member itself waits; return its sequence number."""
         sequence = self.propose(command)
         self.waiters[sequence] = command
@@ -87,8 +93,13 @@ class PendingProposals:
 
     def raise_alarm(self, state: State, member: int, kind: AlarmKind) -> None:
         """Propose an alarm, unless it is raised already, or another one is being proposed."""
-        if (member, kind) not in state.alarms and self._alarm_sequence not in self.waiters:
-            self._alarm_sequence = self.propose_own(AlarmSet(member, int(kind), raised=True))
+        if (member, kind) not in state.alarms:
+            self.propose_upkeep(AlarmSet(member, int(kind), raised=True))
+
+    def propose_upkeep(self, command: AlarmSet | Compact | None) -> None:
+        """Propose a command of this member, unless another one of its type is being proposed."""
+        if command is not None and type(command) not in self._upkeep:
+            self._upkeep[type(command)] = self.propose_own(command)
 
     # Outcomes.
 
@@ -98,8 +109,10 @@ class PendingProposals:
         if type(waiter) is LeaseExpire:
             self.own_count -= 1
             self._expiry_ended(waiter)
-        elif type(waiter) is AlarmSet:
+        elif type(waiter) is AlarmSet or type(waiter) is Compact:
             self.own_count -= 1
+            del self._upkeep[type(waiter)]
+            self._upkeep_ended(waiter, answer)
         elif waiter is not None:
             self._effects.append(new(Reply, (waiter, answer)))
 
@@ -117,7 +130,7 @@ class PendingProposals:
 
     def fail(self, sequence: int, failure: Failure) -> None:
         """Give up a proposal. If it is committed later, its waiter is not told."""
-        if sequence in self.waiters and sequence != self._alarm_sequence:
+        if sequence in self.waiters and sequence not in self._upkeep.values():
             self.failed.append(self.waiters[sequence])
         self.settle(sequence, failure)
 

@@ -24,7 +24,7 @@ FUZZERS: Final = (
     "dials", "greetings", "joins", "backups",
     "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog", "scans",
     "forms", "api", "limits", "configurations", "sending", "forwards", "scenes",
-    "files", "console", "findings", "blocks", "schedules", "disputes", "starts",
+    "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"

@@ -9,6 +9,7 @@ from core.model import errors, limits
 from core.model.answers import TxnAnswer
 from core.model.operations import Command, Compare, Put, Range, Txn
 from core.mvcc.weight import work_of
+from core.quotas.room import Room
 from core.requests import pacing
 from tests.core.requests.test_admission import ALL, CONFIG, PROPOSED, World, keys, txn
 
@@ -83,6 +84,7 @@ def test_a_value_that_grows_under_puts_that_keep_it_passes_the_quota_by_little(
     world: World,
 ) -> None:
     world.node.config = attrs.evolve(world.node.config, quota_bytes=500 << 10)
+    world.node.room = Room(world.node.config)
     offer_all(world, KEEP, 100)
     world.others(Put(KEEP.key, bytes(100 << 10)))
     answers = []

@@ -1,0 +1,1 @@
+"""Counts by resource and prefix, limits by prefix, and keeping room below the quota."""

@@ -1,0 +1,191 @@
+"""The table of counts: an account for each resource and each limited prefix, in bounded number.
+
+Each key is counted once, in a `Cell`: the keys with the same resource and the same limited
+prefixes. An `Account` is a sum of cells. `core.quotas.counts` fills them.
+"""
+
+from array import array
+from bisect import bisect_right
+from collections.abc import Iterable
+
+from core.quotas.limits import UNLIMITED_BYTES, Limit, Limits
+from core.quotas.report import Count
+from core.quotas.resources import Resource, resource_of
+
+RESOURCES_MAX = 10_000
+"""Resources of Kubernetes that are counted apart: 100 tenants with 100 each."""
+OTHER_PREFIXES_MAX = 500
+"""Likewise for other keys, so that they cannot crowd out resources."""
+DIRECTORIES_MAX = 32_768
+"""Directories whose cell is remembered, if they are no longer than `DIRECTORY_BYTES_MAX`."""
+DIRECTORY_BYTES_MAX = 256
+
+
+class OldVersions:
+    """Sizes of old versions, by the ascending compact revisions that free them."""
+
+    __slots__ = ("_summed", "_summed_bytes", "revisions", "sizes")
+
+    def __init__(self) -> None:
+        self.revisions = array("q")
+        self.sizes = array("q")
+        self._summed = self._summed_bytes = 0
+
+    def add(self, revision: int, size_bytes: int) -> None:
+        """Add a version that a compaction at `revision` frees."""
+        self.revisions.append(revision)
+        self.sizes.append(size_bytes)
+
+    def size_bytes(self) -> int:
+        """Return the sum. Cost O(versions added since the last call)."""
+        self._summed_bytes += sum(self.sizes[self._summed :])
+        self._summed = len(self.sizes)
+        return self._summed_bytes
+
+    def compact(self, revision: int) -> None:
+        """Drop what a compaction at this revision frees."""
+        if count := bisect_right(self.revisions, revision):
+            self._summed_bytes -= sum(self.sizes[: min(count, self._summed)])
+            self._summed = max(0, self._summed - count)
+            del self.revisions[:count], self.sizes[:count]
+
+
+class Account:
+    """The keys of one resource, or below one prefix, and the limit on them."""
+
+    __slots__ = (
+        "cells", "earlier", "limit", "limit_bytes", "live_bytes", "prefix", "refused", "resource",
+    )  # fmt: skip
+
+    def __init__(self, prefix: bytes, resource: Resource | None) -> None:
+        self.prefix = prefix
+        self.resource = resource
+        """None for a limited prefix."""
+        self.cells: list[Cell] = []
+        self.live_bytes = 0
+        self.limit: Limit | None = None
+        self.limit_bytes = UNLIMITED_BYTES
+        self.refused = 0
+        self.earlier = Count()
+        """The writes from before these counts began."""
+
+    def set_limit(self, limit: Limit | None) -> None:
+        """Replace the limit."""
+        self.limit_bytes = UNLIMITED_BYTES if limit is None else limit.size_bytes
+        self.limit = None if self.limit_bytes == UNLIMITED_BYTES else limit
+
+    def count(self) -> Count:
+        """Return the sum of its cells."""
+        return total([self.earlier, *(cell.count() for cell in self.cells)])
+
+
+class Cell:
+    """The keys that belong to the same accounts."""
+
+    __slots__ = (
+        "accounts", "buried", "grown_bytes", "guards", "keys", "live_bytes", "replaced", "writes",
+        "written_bytes",
+    )  # fmt: skip
+
+    def __init__(self, accounts: tuple[Account, ...], guards: tuple[Account, ...]) -> None:
+        self.accounts = accounts
+        self.guards = guards
+        """The accounts whose limits may refuse a write to these keys, narrowest first."""
+        self.keys = self.live_bytes = self.writes = self.written_bytes = 0
+        self.grown_bytes = 0
+        """Within a slice: what is not yet added to `live_bytes`, here and in the accounts."""
+        self.replaced = OldVersions()
+        self.buried = OldVersions()
+        """Tombstones, which go a revision later than what they replace."""
+
+    def count(self) -> Count:
+        """Return its count."""
+        old_versions = len(self.replaced.sizes) + len(self.buried.sizes)
+        old_bytes = self.replaced.size_bytes() + self.buried.size_bytes()
+        return Count(
+            self.keys, self.live_bytes, old_versions, old_bytes, self.writes, self.written_bytes
+        )
+
+
+def total(counts: Iterable[Count]) -> Count:
+    """Return the sum of counts."""
+    return Count(*map(sum, zip(*counts, strict=True)))
+
+
+class Accounts:
+    """A bounded table of accounts, and the cell of each key. A key never changes its cell."""
+
+    def __init__(self, limits: Limits) -> None:
+        self.prefixes = {prefix: Account(prefix, None) for prefix in sorted(limits.by_prefix)}
+        self.resources: dict[bytes, Account] = {}
+        self.others = Account(b"", None)
+        """The resources for which the table had no room."""
+        self.cells: dict[tuple[Account, Account | None, int], Cell] = {}
+        self.by_directory: dict[bytes | None, Cell] = {}
+        """A cache for `cell_of`: by the key before its last slash, or None if it has no slash."""
+        self._rows_left = {True: RESOURCES_MAX, False: OTHER_PREFIXES_MAX}
+        self._lengths = sorted({len(prefix) for prefix in self.prefixes}, reverse=True)
+        self._divided = {_directory(each) for each in self.prefixes if not each.endswith(b"/")}
+        """Directories of which only some keys are below a limited prefix."""
+        self._limits = limits
+        self.set_limits(limits)
+
+    def set_limits(self, limits: Limits) -> None:
+        """Give each account its limit. A prefix that has no account stays without one."""
+        self._limits = limits
+        for account in self.all():
+            self._set_limit(account)
+
+    def all(self) -> list[Account]:
+        """Return the accounts of limited prefixes and of resources."""
+        return [*self.prefixes.values(), *self.resources.values()]
+
+    def cell_of(self, key: bytes) -> Cell:
+        """Return the cell of a key."""
+        directory = _directory(key)
+        if (cell := self.by_directory.get(directory)) is not None:
+            return cell
+        cell = self._find_cell(key)
+        if directory not in self._divided and len(directory or b"") <= DIRECTORY_BYTES_MAX:
+            if len(self.by_directory) >= DIRECTORIES_MAX:
+                self.by_directory.clear()
+            self.by_directory[directory] = cell
+        return cell
+
+    def of_resource(self, resource: Resource) -> Account:
+        """Return the account of a resource; `others` if the table is full."""
+        if (account := self.resources.get(resource.prefix)) is not None:
+            return account
+        if not self._rows_left[bool(resource.name)]:
+            return self.others
+        self._rows_left[bool(resource.name)] -= 1
+        account = self.resources[resource.prefix] = Account(resource.prefix, resource)
+        self._set_limit(account)
+        return account
+
+    def _set_limit(self, account: Account) -> None:
+        if account.resource is None:
+            account.set_limit(self._limits.by_prefix.get(account.prefix))
+        else:
+            account.set_limit(self._limits.of_resource(account.resource))
+
+    def _find_cell(self, key: bytes) -> Cell:
+        resource = resource_of(key)
+        own = self.of_resource(resource)
+        heads = (key[:length] for length in self._lengths if length <= len(key))
+        above = [self.prefixes[head] for head in heads if head in self.prefixes]
+        # Only a limit that names a vital resource itself may refuse it.
+        named = resource.prefix if resource.is_vital else b""
+        guards = [each for each in above if each.prefix.startswith(named)]
+        place = own, above[0] if above else None, len(guards)
+        if (cell := self.cells.get(place)) is None:
+            guards = sorted((own, *guards), key=lambda each: -len(each.prefix))
+            cell = self.cells[place] = Cell((own, *above), tuple(guards))
+            for account in cell.accounts:
+                account.cells.append(cell)
+        return cell
+
+
+def _directory(key: bytes) -> bytes | None:
+    head, slash, _ = key.rpartition(b"/")
+    return head if slash else None

@@ -1,0 +1,261 @@
+"""Judges writes by the limits on prefixes, and keeps the counts that this takes.
+
+The rule (INV-PREFIX-LIMIT): a member refuses a put if the live bytes below a limited prefix of its
+key have reached the limit, and the put creates the key or adds more than `GROWTH_BYTES_MAX` to its
+value. Like the quota, it is judged before the proposal, at the state that the member has applied:
+the log and its application stay those of every release.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from core.model.errors import RESOURCE_EXHAUSTED, Failure
+from core.model.operations import Command, CompareResult, CompareTarget, Operation, Put, Txn
+from core.model.settings import NodeConfig
+from core.mvcc.state import State
+from core.quotas.accounts import Account, Accounts
+from core.quotas.counts import Counts
+from core.quotas.limits import UNLIMITED_BYTES, Limits, limits_in_force, size_text
+from core.quotas.report import Count, LimitUse, Report
+
+GROWTH_BYTES_MAX = 1024
+"""Kubernetes begins a deletion by adding a timestamp, finalizers and conditions to the object."""
+RECOUNT_CHANGES_MIN = 100_000
+"""A full table is made anew after so many changes, or one for each key if that is more."""
+
+
+class PrefixQuotas:
+    """The limits and the counts of one member. Owned by the node."""
+
+    def __init__(self, state: State, config: NodeConfig) -> None:
+        self.due_at = 0
+        """`work` has something to do once the state's `change_count` reaches this number."""
+        self.judges_from_bytes = 0
+        """While the state's `resident_bytes` are below this, no limit refuses anything."""
+        self.limits: Limits = limits_in_force(config, state.management)
+        self._state = state
+        self._config = config
+        self._management = state.management
+        self._counts = Counts(state, Accounts(self.limits))
+        self._recount: Counts | None = None
+        """Counts that replace `_counts` once they are complete."""
+        self._lacks_accounts = False
+        """Whether a limit has a prefix that the newest counts do not know."""
+        self._full: set[Account] = set()
+        self._room_bytes = 0
+        """No account outside `_full` had less room when the counts last followed the log."""
+        self._stale_from_bytes = 0
+        """The `resident_bytes` from which an account may have used up that room."""
+        self._measured_at = 0
+        self._measure_all()
+        self._follow()
+
+    # Judging.
+
+    def refusing(self, command: Command) -> Account | None:
+        """Return the account whose limit refuses a command, which has no user; else None."""
+        if not isinstance(command, Put | Txn):
+            return None
+        for key in _growing_keys(self._state, command):
+            if self._state.resident_bytes >= self._stale_from_bytes:
+                self._follow()
+            if self._full and self._full_above(key) is not None:
+                self._follow()  # Keys may have been deleted.
+                if (account := self._full_above(key)) is not None:
+                    return account
+        return None
+
+    def refuse(self, command: Command) -> Failure | None:
+        """Return the error for a command that a limit refuses, and count it; else None."""
+        if (account := self.refusing(command)) is None:
+            return None
+        account.refused += 1
+        prefix = account.prefix.decode()
+        return Failure(
+            RESOURCE_EXHAUSTED,
+            f"trine: {prefix} has reached its limit of {size_text(account.limit_bytes)}: delete "
+            f"objects below it, or raise the limit: trine quota set {_quoted(prefix)} SIZE",
+        )
+
+    def _full_above(self, key: bytes) -> Account | None:
+        guards = self._counts.accounts.cell_of(key).guards
+        return next(filter(self._full.__contains__, guards), None)
+
+    # What the node tells.
+
+    def on_freed(self) -> None:
+        """Note that a compaction or a lease's end lowered `resident_bytes`: that hides growth."""
+        if self._room_bytes < UNLIMITED_BYTES:
+            self._stale_from_bytes = self.judges_from_bytes = 0
+
+    def on_settings(self) -> None:
+        """Take over the limits of the table `settings`, which may have changed."""
+        if self._management is self._state.management:
+            return
+        self._management = self._state.management
+        limits = limits_in_force(self._config, self._management)
+        if limits == self.limits:
+            return
+        self.limits = limits
+        for counts in filter(None, (self._counts, self._recount)):
+            counts.accounts.set_limits(limits)
+        known = (self._recount or self._counts).accounts.prefixes
+        self._lacks_accounts = not limits.by_prefix.keys() <= known.keys()
+        self._measure_all()
+        self._stale_from_bytes = self.judges_from_bytes = self.due_at = 0
+
+    def on_installed(self, state: State) -> None:
+        """Count a snapshot's state instead."""
+        self._state, self._management = state, state.management
+        self.limits = limits_in_force(self._config, state.management)
+        self._counts, self._recount = self._new_counts(), None
+        self._measure_all()
+        self._follow()
+
+    def tick(self) -> None:
+        """Learn of room that deletions have made: `_measure` only ever lowers the bound."""
+        if self._room_bytes < UNLIMITED_BYTES and self._measured_at != self._state.change_count:
+            self._measure_all()
+
+    # Counting.
+
+    @property
+    def needs_compacted(self) -> bool:
+        """Whether the counts have yet to follow a compaction, so that nothing may be freed."""
+        return any(each.needs_compacted for each in (self._counts, self._recount) if each)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all keys are counted for all limits, apart from the newest changes."""
+        return self._counts.is_complete and not (self._recount or self._lacks_accounts)
+
+    def work(self) -> None:
+        """Do one slice of counting."""
+        self._follow()
+        if self._counts.is_current and (self._lacks_accounts or self._is_table_outdated()):
+            self._recount = self._new_counts()
+        if (recount := self._recount) is None:
+            return
+        recount.step()
+        self.due_at = 0
+        if recount.is_complete and recount.is_current:
+            for old, new in _pairs(self._counts.accounts, recount.accounts):
+                new.refused = old.refused
+            self._counts, self._recount = recount, None
+            self._measure_all()
+            self._follow()
+
+    def report(self) -> Report:
+        """Return the counts and the use of each limit. Cost O(resources + limits), and a slice."""
+        self.work()
+        accounts = self._counts.accounts
+        resources = {prefix: each.count() for prefix, each in sorted(accounts.resources.items())}
+        limited = [
+            accounts.prefixes.get(each) or self._uncounted(each) for each in self.limits.by_prefix
+        ]
+        uses = [
+            LimitUse(
+                each.prefix, limit.size_bytes,
+                each.count() if each.resource is None else resources[each.prefix],
+                limit.size, each.resource is not None, limit.is_replicated, each.refused,
+            )
+            for each in (*limited, *accounts.resources.values())
+            if (limit := each.limit) is not None
+        ]  # fmt: skip
+        return Report(self.is_complete, resources, accounts.others.count(), sorted(uses))
+
+    def _uncounted(self, prefix: bytes) -> Account:
+        account = Account(prefix, None)
+        account.set_limit(self.limits.by_prefix[prefix])
+        return account
+
+    def _follow(self) -> None:
+        """Do a slice of the counts in use, and say when they need the next one."""
+        counts = self._counts
+        self._measure(counts.step())
+        self.due_at = 0 if self._recount or self._lacks_accounts else counts.due_at
+        if self._room_bytes >= UNLIMITED_BYTES:
+            self._stale_from_bytes = UNLIMITED_BYTES
+        elif counts.is_current:
+            self._stale_from_bytes = self._state.resident_bytes + self._room_bytes
+        else:
+            self._stale_from_bytes = 0
+        self.judges_from_bytes = 0 if self._full else self._stale_from_bytes
+
+    def _measure_all(self) -> None:
+        each_resource = self.limits.each_resource
+        # A resource without keys has no account yet.
+        self._room_bytes = UNLIMITED_BYTES if each_resource is None else each_resource.size_bytes
+        self._measured_at = self._state.change_count
+        self._full.clear()
+        self._measure(self._counts.accounts.all())
+
+    def _measure(self, accounts: Iterable[Account]) -> None:
+        for account in accounts:
+            if account.limit is None:
+                continue
+            if (room_bytes := account.limit_bytes - account.live_bytes) <= 0:
+                self._full.add(account)
+                continue
+            self._full.discard(account)
+            if room_bytes < self._room_bytes:
+                self._room_bytes = room_bytes
+
+    def _is_table_outdated(self) -> bool:
+        """Whether resources found no room in the table, from which others may have gone."""
+        counts, state = self._counts, self._state
+        changes_min = max(RECOUNT_CHANGES_MIN, state.index.key_count)
+        is_due = self._recount is None and state.change_count - counts.began_at >= changes_min
+        return is_due and bool(counts.accounts.others.cells)
+
+    def _new_counts(self) -> Counts:
+        """Begin counts for the present limits, which continue the numbers of writes."""
+        before, accounts = self._counts.accounts, Accounts(self.limits)
+        is_crowded = bool(before.others.cells)
+        for account in before.resources.values():
+            if account.resource is not None and (account.live_bytes or not is_crowded):
+                accounts.of_resource(account.resource)
+        for old, new in _pairs(before, accounts):
+            count = old.count()
+            new.earlier = Count(writes=count.writes, written_bytes=count.written_bytes)
+            new.refused = old.refused
+        self._lacks_accounts = False
+        return Counts(self._state, accounts)
+
+
+def _pairs(old: Accounts, new: Accounts) -> Iterator[tuple[Account, Account]]:
+    """Yield the accounts that both tables have."""
+    yield old.others, new.others
+    for before, after in ((old.prefixes, new.prefixes), (old.resources, new.resources)):
+        yield from ((before[prefix], each) for prefix, each in after.items() if prefix in before)
+
+
+def _growing_keys(state: State, op: Operation) -> Iterator[bytes]:
+    """Yield the keys that an operation may create, or make much larger."""
+    if type(op) is Txn:
+        for inner in op.failure if _is_outdated(state, op) else op.success + op.failure:
+            yield from _growing_keys(state, inner)
+    elif type(op) is Put and not op.ignore_value:
+        live = state.index.live.get(op.key)
+        if live is None or len(op.value) - live.value_size > GROWTH_BYTES_MAX:
+            yield op.key
+
+
+def _is_outdated(state: State, txn: Txn) -> bool:
+    """Whether a transaction expects a version that is replaced or deleted, so it cannot succeed.
+
+    Its client must get that answer: an update of a deleted object is not a creation.
+    """
+    for result, target, key, range_end, operand in txn.compares:
+        is_guard = result == CompareResult.EQUAL and target == CompareTarget.MOD and not range_end
+        if is_guard and isinstance(operand, int) and 0 < operand <= state.revision:
+            live = state.index.live.get(key)
+            if live is None or live.mod != operand:
+                return True
+    return False
+
+
+def _quoted(prefix: str) -> str:
+    """Return a prefix as one word of a shell."""
+    if all(each.isalnum() or each in "/._-:" for each in prefix):
+        return prefix
+    return "'" + prefix.replace("'", "'\\''") + "'"

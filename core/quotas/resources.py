@@ -1,0 +1,91 @@
+"""Which resource a key belongs to: kube-apiserver's layout of keys, under any `--etcd-prefix`.
+
+    /registry/pods/shop/web-1                   /registry/pods/                pods
+    /registry/services/specs/shop/web           /registry/services/specs/      services
+    /tenants/a/example.com/widgets/shop/w1      /tenants/a/example.com/widgets/  widgets.example.com
+    /app/settings/colour                        /app/settings/                 (not Kubernetes')
+
+The result depends only on the key up to its last slash, so it never has an object's name.
+"""
+
+from typing import NamedTuple
+
+from core.mvcc.usage import prefix_of
+
+ROOT_SEGMENTS_MAX = 4
+"""The longest `--etcd-prefix` that is recognised."""
+PREFIX_BYTES_MAX = 512
+
+_BUILT_IN = frozenset((
+    b"apiserverinternal", b"certificatesigningrequests", b"clusterrolebindings", b"clusterroles",
+    b"clustertrustbundles", b"configmaps", b"controllerrevisions", b"controllers", b"cronjobs",
+    b"csidrivers", b"csinodes", b"csistoragecapacities", b"daemonsets", b"deployments",
+    b"deviceclasses", b"endpointslices", b"events", b"flowschemas", b"horizontalpodautoscalers",
+    b"ingress", b"ingressclasses", b"ipaddresses", b"jobs", b"leasecandidates", b"leases",
+    b"limitranges", b"masterleases", b"minions", b"mutatingadmissionpolicies",
+    b"mutatingadmissionpolicybindings", b"mutatingwebhookconfigurations", b"namespaces",
+    b"networkpolicies", b"peerserverleases", b"persistentvolumeclaims", b"persistentvolumes",
+    b"poddisruptionbudgets", b"pods", b"podtemplates", b"priorityclasses",
+    b"prioritylevelconfigurations", b"ranges", b"replicasets", b"resourceclaims",
+    b"resourceclaimtemplates", b"resourcequotas", b"resourceslices", b"rolebindings", b"roles",
+    b"runtimeclasses", b"secrets", b"serviceaccounts", b"servicecidrs", b"statefulsets",
+    b"storageclasses", b"storageversions", b"validatingadmissionpolicies",
+    b"validatingadmissionpolicybindings", b"validatingwebhookconfigurations",
+    b"volumeattachments", b"volumeattributesclasses",
+))  # fmt: skip
+"""The directories of Kubernetes 1.34. Below `registry/` newer ones are recognised too."""
+_STORED_AS = {
+    b"controllers": "replicationcontrollers",
+    b"ingress": "ingresses",
+    b"minions": "nodes",
+}
+_BELOW_SERVICES = {b"specs": "services", b"endpoints": "endpoints"}
+_VITAL = frozenset(("leases", "masterleases", "namespaces", "nodes", "peerserverleases"))
+_LABEL_BYTES = b"abcdefghijklmnopqrstuvwxyz0123456789-"
+
+
+class Resource(NamedTuple):
+    """The keys of one resource of one kube-apiserver, or other keys with a common prefix."""
+
+    prefix: bytes
+    root: bytes = b""
+    """kube-apiserver's `--etcd-prefix`, with a slash at its end."""
+    name: str = ""
+    """As kubectl takes it; empty if the keys are not Kubernetes'."""
+
+    @property
+    def is_vital(self) -> bool:
+        """Whether a control plane stops without new objects of it."""
+        return self.name in _VITAL
+
+
+def resource_of(key: bytes) -> Resource:
+    """Return the resource of a key. That of its prefix is the same."""
+    # The path has an empty first segment, and lacks the key's last one.
+    path = key[:PREFIX_BYTES_MAX].split(b"/", ROOT_SEGMENTS_MAX + 3)[:-1]
+    places = range(2, min(len(path), ROOT_SEGMENTS_MAX + 2)) if key.startswith(b"/") else ()
+    for at in places:
+        first, second = path[at], path[at + 1] if at + 1 < len(path) else b""
+        if first in _BUILT_IN:
+            return _resource(path, at, 1, _STORED_AS.get(first, first.decode()))
+        if first == b"services" and second in _BELOW_SERVICES:
+            return _resource(path, at, 2, _BELOW_SERVICES[second])
+        if _is_group(first) and _is_label(second):
+            return _resource(path, at, 2, f"{second.decode()}.{first.decode()}")
+    for at in places:
+        if path[at - 1] == b"registry" and _is_label(path[at]):
+            return _resource(path, at, 1, path[at].decode())
+    return Resource(prefix_of(key))
+
+
+def _resource(path: list[bytes], at: int, length: int, name: str) -> Resource:
+    return Resource(b"/".join(path[: at + length]) + b"/", b"/".join(path[:at]) + b"/", name)
+
+
+def _is_group(segment: bytes) -> bool:
+    """Whether a segment can be the API group of a custom resource, which must have a dot."""
+    return b"." in segment and _is_label(segment.replace(b".", b"")) and not segment[-1:].isdigit()
+
+
+def _is_label(segment: bytes) -> bool:
+    return bool(segment) and not segment.strip(_LABEL_BYTES)

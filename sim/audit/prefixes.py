@@ -1,0 +1,103 @@
+"""INV-COUNTS-EXACT and INV-PREFIX-LIMIT: counts and refusals against a full count of the state.
+
+Of the core's quotas it uses only `resource_of` and the sizes of the limits. Each check reads all
+keys.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from core.model.limits import KEY_COST_BYTES, VERSION_COST_BYTES
+from core.model.operations import Command, CompareResult, CompareTarget, Operation, Put, Txn
+from core.mvcc.state import State
+from core.node import Node
+from core.quotas.limits import UNLIMITED, bytes_of, stored_limits
+from core.quotas.report import Count, Report
+from core.quotas.resources import resource_of
+
+_VITAL: Final = ("leases", "masterleases", "namespaces", "nodes", "peerserverleases")
+_GROWTH_BYTES: Final = 1024
+_MOD_EQUALS: Final = CompareResult.EQUAL, CompareTarget.MOD, b""
+
+
+def full_count(state: State, keys: Iterable[bytes]) -> Count:
+    """Return the count of these keys, without writes. Compacted versions may still be held."""
+    live_keys = live_bytes = old_versions = old_bytes = 0
+    for key in keys:
+        versions = state.index.all_versions(key)
+        for version, successor in zip(versions, [*versions[1:], None], strict=False):
+            size = len(version.framed) + VERSION_COST_BYTES
+            is_replaced = successor is not None and successor.mod <= state.compact_revision
+            if successor is None and version.version:
+                live_keys, live_bytes = live_keys + 1, live_bytes + size + len(key) + KEY_COST_BYTES
+            elif not is_replaced and (version.version or version.mod >= state.compact_revision):
+                old_versions, old_bytes = old_versions + 1, old_bytes + size
+    return Count(live_keys, live_bytes, old_versions, old_bytes)
+
+
+def count_faults(node: Node, report: Report) -> Iterator[str]:
+    """Yield where a member's report, taken with no counting left, differs from a full count."""
+    state = node.state
+    keys = state.index.live.keys() | state.index.history.keys()
+    grouped: dict[bytes | None, list[bytes]] = {None: [], **{each: [] for each in report.resources}}
+    for key in keys:
+        prefix = resource_of(key).prefix
+        grouped[prefix if prefix in report.resources else None].append(key)
+    rows = [
+        ("other resources" if prefix is None else f"resource {prefix!r}",
+         report.others if prefix is None else report.resources[prefix], own)
+        for prefix, own in grouped.items()
+    ]  # fmt: skip
+    for use in report.limits:
+        below = [key for key in keys if key.startswith(use.prefix)]
+        own = grouped[use.prefix] if use.is_each_resource else below
+        rows.append((f"the limit of {use.prefix!r}", use.count, own))
+    for name, count, own in rows:
+        if count[:4] != (due := full_count(state, own))[:4]:
+            yield f"counts (keys, bytes, old versions, bytes) {count[:4]} for {name}, not {due[:4]}"
+
+
+def full_prefixes(node: Node, command: Command) -> set[bytes]:
+    """Return the limited prefixes that must refuse a command, which has no user."""
+    state, config = node.state, node.config
+    sizes = dict(config.limits) | stored_limits(state.management)
+    if not (sizes and isinstance(command, Put | Txn)):
+        return set()
+    found: set[bytes] = set()
+    for key in _growing(state, command):
+        resource = resource_of(key)
+        for prefix, size in ((text.encode(), size) for text, size in sizes.items()):
+            if not prefix:
+                applies = resource.name not in ("", *_VITAL)
+                applies = applies and resource.prefix.decode() not in sizes
+                keys = [each for each in state.index.live if resource_of(each) == resource]
+            else:
+                is_spared = resource.name in _VITAL and len(prefix) < len(resource.prefix)
+                applies = key.startswith(prefix) and not is_spared
+                keys = [each for each in state.index.live if each.startswith(prefix)]
+            is_full = full_count(state, keys).live_bytes >= bytes_of(size, config.quota_bytes)
+            if applies and size != UNLIMITED and is_full:
+                found.add(prefix or resource.prefix)
+    return found
+
+
+def refused_prefix(text: str) -> bytes | None:
+    """Return the prefix that an error names; None if it is not the refusal of a limit."""
+    prefix, found, _ = text.removeprefix("trine: ").partition(" has reached its limit of ")
+    return prefix.encode() if found else None
+
+
+def _growing(state: State, op: Operation) -> Iterator[bytes]:
+    live = state.index.live
+    if type(op) is Put and not op.ignore_value:
+        if op.key not in live or len(op.value) > len(live[op.key].value) + _GROWTH_BYTES:
+            yield op.key
+    elif type(op) is Txn:
+        cannot_succeed = any(
+            (each.result, each.target, each.range_end) == _MOD_EQUALS
+            and each.operand in range(1, state.revision + 1)
+            and (each.key not in live or live[each.key].mod != each.operand)
+            for each in op.compares
+        )
+        for inner in (*(() if cannot_succeed else op.success), *op.failure):
+            yield from _growing(state, inner)
