@@ -35,6 +35,7 @@ from net.transport.listen import PeerInfo, Role
 from net.transport.reactor import Reactor
 from server.http import debug_vars, health
 from server.http.access import Access
+from server.http.compression import compressed
 from server.http.control import Control
 from server.version import ETCD_VERSION
 
@@ -169,7 +170,7 @@ class HttpEndpoint:
             if answered is not None or peer.role is Role.PEER:
                 return answered
         if path == "/metrics":
-            return self._scrape()
+            return compressed(self._scrape(), request)
         if path == "/debug/vars" and peer.role in _FOR_CLIENTS:
             return self._debug_vars() if request.method == "GET" else method_not_allowed()
         if path == "/version":

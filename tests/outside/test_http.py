@@ -1,7 +1,9 @@
 """The HTTP pages of a running member, for probes and operators."""
 
+import gzip
 import json
 from collections.abc import Generator
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -28,3 +30,10 @@ def test_health_is_told_as_etcd_tells_it(member: Member) -> None:
 def test_the_version_page_names_etcds_version_and_trines(member: Member) -> None:
     told = json.loads(member.get("/version"))
     assert told["etcdserver"] == told["etcdcluster"] == "3.7.0"
+
+
+def test_metrics_are_compressed_for_a_client_that_asks(member: Member) -> None:
+    request = Request(f"{member.url}/metrics", headers={"Accept-Encoding": "gzip"})
+    with urlopen(request, timeout=60) as answer:
+        assert answer.headers["Content-Encoding"] == "gzip"
+        assert b"\netcd_server_has_leader " in gzip.decompress(answer.read())
