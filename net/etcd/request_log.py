@@ -97,6 +97,9 @@ class _Logged:
 
     def log(self, code: int, size_bytes: int | None = None, error: str | None = None) -> None:
         """Write the log line of this request."""
+        self._log.debug_lazily("request", lambda: self._fields(code, size_bytes, error))
+
+    def _fields(self, code: int, size_bytes: int | None, error: str | None) -> dict[str, object]:
         took_us = self._now_us() - self._began_us
         fields: dict[str, object] = {
             "method": self._path,
@@ -109,4 +112,4 @@ class _Logged:
             fields["response_bytes"] = size_bytes
         if error is not None:
             fields["error"] = error
-        self._log.debug("request", **fields)
+        return fields

@@ -42,6 +42,9 @@ LEVEL_NAMES: Final[Mapping[int, str]] = {
 
 Format = Literal["json", "console"]
 
+DEBUG_LINES_PER_S: Final = 200
+"""journald drops all lines of a service, warnings too, beyond 10,000 in 30 s."""
+
 _NS_PER_MS: Final = 1_000_000
 _NS_PER_S: Final = 1_000_000_000
 
@@ -67,6 +70,10 @@ class Sink:
     level: int = INFO
     format: Format = "json"
     _held: dict[str, _Held] = attrs.field(factory=dict[str, _Held], init=False)
+    _debug_second: int = attrs.field(default=0, init=False)
+    _debug_lines: int = attrs.field(default=0, init=False)
+    """How many debug lines were written in that second."""
+    _debug_left_out: int = attrs.field(default=0, init=False)
 
     def emit(self, level: int, msg: str, fields: Mapping[str, object], depth: int) -> None:
         """Write one line, whatever the level. `depth` is the caller's distance in stack frames."""
@@ -81,6 +88,25 @@ class Sink:
         tail = f"\t{_json(plain, spaced=True)}" if plain else ""
         text = msg if msg.isprintable() else _json(msg)
         self.write(f"{stamp}\t{LEVEL_NAMES[level]}\t{caller}\t{text}{tail}\n")
+
+    def admit_debug(self) -> bool:
+        """Count a debug line; return false if this second has had its share."""
+        second = self.now_ns() // _NS_PER_S
+        if second != self._debug_second:
+            self._debug_second, self._debug_lines = second, 0
+            self.report_left_out()
+        if self._debug_lines >= DEBUG_LINES_PER_S:
+            self._debug_left_out += 1
+            return False
+        self._debug_lines += 1
+        return True
+
+    def report_left_out(self) -> None:
+        """Write how many debug lines were left out since the last such report, if any."""
+        count, self._debug_left_out = self._debug_left_out, 0
+        if count:
+            fields = {"lines": count, "limit_per_second": DEBUG_LINES_PER_S}
+            self.emit(DEBUG, "left out debug lines", fields, 0)
 
     def admit(self, msg: str, interval_ms: int | None) -> int | None:
         """Return how many of `msg` were suppressed since the last one, None to suppress this one.
@@ -121,9 +147,18 @@ class Logger:
         return Logger(self.sink, {**self.fields, **fields})
 
     def debug(self, msg: str, **fields: object) -> None:
-        """Log details that help to find a bug."""
-        if self.sink.level <= DEBUG:
+        """Log details that help to find a bug, up to `DEBUG_LINES_PER_S`."""
+        if self.sink.level <= DEBUG and self.sink.admit_debug():
             self.sink.emit(DEBUG, msg, {**self.fields, **fields}, 1)
+
+    def debug_lazily(self, msg: str, fields: Callable[[], Mapping[str, object]]) -> None:
+        """Like `debug`, but compute the fields only for a line that is written."""
+        if self.sink.level <= DEBUG and self.sink.admit_debug():
+            self.sink.emit(DEBUG, msg, {**self.fields, **fields()}, 1)
+
+    def report_left_out(self) -> None:
+        """Say how many debug lines were left out, without waiting for the next one."""
+        self.sink.report_left_out()
 
     def info(self, msg: str, **fields: object) -> None:
         """Log what an operator may want to know: a step of start, stop or change."""

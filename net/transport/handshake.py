@@ -16,6 +16,7 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Final, TypeVarTuple
 
 import attrs
@@ -49,6 +50,7 @@ class _Handshake:
     listener: Listener
     address: str
     expires_s: float
+    has_sent: bool = False
     is_running: bool = False
     is_expired: bool = False
 
@@ -150,6 +152,7 @@ class Handshakes:
             if not first:
                 self._drop(shake, "closed before the handshake")
                 return False
+            shake.has_sent = True
             if first[0] != _TLS_HANDSHAKE_RECORD:
                 if first in _HTTP_METHODS:
                     # Read the request first: closing with unread bytes sends a reset, which
@@ -212,8 +215,10 @@ class Handshakes:
         self.done.append((sock, peer))
 
     def _drop(self, shake: _Handshake, reason: str) -> None:
-        self._log.warn_every(
-            REJECTED_EVERY_MS,
+        # Port probes send nothing, and so do the spare connections of kube-apiserver's start.
+        warn = partial(self._log.warn_every, REJECTED_EVERY_MS)
+        tell: Callable[..., None] = warn if shake.has_sent else self._log.debug
+        tell(
             "rejected connection on TLS listener",
             remote_addr=shake.address,
             listener=str(shake.listener.url),

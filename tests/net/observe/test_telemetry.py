@@ -9,6 +9,7 @@ from hypothesis import given, strategies as st
 
 from net.observe.telemetry import (
     DEBUG,
+    DEBUG_LINES_PER_S,
     ERROR,
     FATAL,
     INFO,
@@ -204,3 +205,30 @@ def test_the_silent_logger_writes_nothing_and_is_off() -> None:
 )
 def test_a_timestamp_has_six_digits_always(ns: int, text: str) -> None:
     assert timestamp(ns) == text
+
+
+def test_debug_lines_beyond_the_limit_of_a_second_are_counted_and_others_are_not_limited() -> None:
+    page = Page(level=DEBUG)
+    log = page.logger()
+    for _ in range(DEBUG_LINES_PER_S):
+        log.bind(part=1).debug("detail")
+    page.lines.clear()
+    for _ in range(3):
+        log.debug("detail")
+    log.debug_lazily("costly", lambda: pytest.fail("the fields of a left-out line are computed"))
+    log.info("news")
+    page.now_ns += 1_000_000_000
+    log.debug_lazily("costly", lambda: {"lines": "own"})
+    assert [(line["msg"], line.get("lines")) for line in page.fields()] == [
+        ("news", None), ("left out debug lines", 4), ("costly", "own"),
+    ]  # fmt: skip
+
+
+def test_left_out_lines_are_reported_once_though_no_debug_line_follows() -> None:
+    page = Page(level=DEBUG)
+    log = page.logger()
+    for _ in range(DEBUG_LINES_PER_S + 7):
+        log.debug("detail")
+    log.report_left_out()
+    log.report_left_out()
+    assert [line["lines"] for line in page.fields()[DEBUG_LINES_PER_S:]] == [7]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import os
 import socket
 import ssl
@@ -487,7 +488,8 @@ def test_silent_handshakes_are_closed_in_time_and_delay_no_client(
             await trio.aclose_forcefully(speaker)
 
     run(main)
-    assert lines.having("handshake timed out") == 8
+    levels = [json.loads(line)["level"] for line in lines.lines if "handshake timed out" in line]
+    assert levels == ["warn"] * 4 + ["debug"] * 4  # Those that sent nothing are no warning.
 
 
 async def send_garbage(stream: trio.SocketStream) -> None:

@@ -57,6 +57,7 @@ def test_strangers_that_never_shake_hands_are_few_at_a_time(
         assert silent[-1].recv(1) == b""
         silent[0].close()
         assert turn(sockets, lambda: lines.having("rejected connection on TLS listener") > 0)
+        assert [line[:16] for line in lines.lines if "rejected" in line] == ['{"level":"debug"']
         late = dialled(stack, peers)
         sockets.poll(0.1)
         late.settimeout(0.05)
