@@ -15,9 +15,11 @@ from __future__ import annotations
 
 import os
 import ssl
+import threading
 import time
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
+from functools import partial
 from hashlib import sha256
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final, cast
@@ -46,6 +48,11 @@ and version are answered on either."""
 ALPN_GRPC: Final = ("h2",)
 ALPN_HTTP: Final = ("http/1.1",)
 DATES_EVERY_S: Final = 3_600
+_KEEPING: Final = "cannot use the changed certificate files; keeping the old ones"
+_AUTHORITY_REMEDY: Final = (
+    "replace the file on all members and clients. If trine certs files made it, run that again "
+    "with --authority"
+)
 _REASONS: Final = {
     "KEY_VALUES_MISMATCH": "the private key does not belong to the certificate",
     "EE_KEY_TOO_SMALL": "its key is too short for OpenSSL: make one of 2048 bits (RSA) or more",
@@ -79,6 +86,8 @@ class TlsOptions:
     """One more check of a verified certificate: returns why it is refused, or None."""
     admits_guests: bool = False
     """Whether a connection without any certificate is accepted, as `Role.GUEST`."""
+    authority_remedy: str = attrs.field(default=_AUTHORITY_REMEDY, kw_only=True, eq=False)
+    """What the log advises if no authority in `trusted_ca_file` is valid."""
 
     @property
     def judges_clients(self) -> bool:
@@ -153,7 +162,7 @@ class ServerTls:
         self._options = options
         self._alpn = alpn
         self._log = log
-        self._stamp = _stamp(options)
+        self._stamp = _stamp(options.files)
         self._loaded = _load(options, alpn)
         self._now_s = now_s
         self._dates_at_s = 0.0
@@ -161,7 +170,7 @@ class ServerTls:
 
     def context(self) -> ssl.SSLContext:
         """Return the context for a new connection; it has the current content of the files."""
-        if _stamp(self._options) != self._stamp:
+        if _stamp(self._options.files) != self._stamp:
             self.reload()
         if self._now_s() >= self._dates_at_s:
             self._check_dates()
@@ -169,13 +178,11 @@ class ServerTls:
 
     def reload(self) -> bool:
         """Read the files again; return false if they are unusable and the old ones stay in use."""
-        self._stamp = _stamp(self._options)
+        self._stamp = _stamp(self._options.files)
         try:
             self._loaded = _load(self._options, self._alpn)
         except TlsConfigError as error:
-            self._log.warn(
-                "cannot use the changed certificate files; keeping the old ones", error=str(error)
-            )
+            self._log.warn(_KEEPING, error=str(error))
             return False
         self._log.info("reloaded certificates", cert_file=self._options.cert_file)
         self._check_dates()
@@ -215,13 +222,16 @@ class ServerTls:
         now_s = self._now_s()
         self._dates_at_s = now_s + DATES_EVERY_S
         for file, validity in self._loaded.validities:
+            fields = {"file": file}
+            if file != self._options.cert_file:
+                fields["remedy"] = f"if the clock is right, {self._options.authority_remedy}"
             if now_s >= validity.ends_s:
                 self._log.warn("a certificate has expired: connections with it fail; renew it",
-                               file=file, expired=_date(validity.ends_s))  # fmt: skip
+                               **fields, expired=_date(validity.ends_s))  # fmt: skip
             elif now_s < validity.begins_s:
                 self._log.warn("a certificate is not valid yet: connections with it fail; is this "
                                "machine's clock right?",
-                               file=file, begins=_date(validity.begins_s))  # fmt: skip
+                               **fields, begins=_date(validity.begins_s))  # fmt: skip
 
     def _revoked_among(self, names: CertificateNames) -> str | None:
         """Name the first revoked certificate that the client sent; None if none is revoked."""
@@ -235,6 +245,40 @@ class ServerTls:
             if serial in self._loaded.revoked:
                 return f"certificate serial {serial:x} revoked"
         return None
+
+
+class DiallingTls:
+    """The TLS settings of connections to other members; like a listener, it follows its files.
+
+    Raises TlsConfigError at once if the files are unusable. Any thread may use it.
+    """
+
+    def __init__(self, options: TlsOptions, pair: tuple[str, str] | None, log: Logger) -> None:
+        """`pair` is as for `dialling_context`."""
+        self._load = partial(dialling_context, options, pair)
+        self._files = (*options.files, *(pair or ()))
+        self._log = log
+        self._lock = threading.RLock()
+        self._stamp = _stamp(self._files)
+        self._context = self._load()
+
+    def context(self) -> ssl.SSLContext:
+        """Return the context for a new connection: of the last files that were usable."""
+        with self._lock:
+            if _stamp(self._files) != self._stamp:
+                self.reload()
+            return self._context
+
+    def reload(self) -> bool:
+        """Read the files again; return false if they are unusable and the old ones stay in use."""
+        with self._lock:
+            self._stamp = _stamp(self._files)
+            try:
+                self._context = self._load()
+            except TlsConfigError as error:
+                self._log.warn(_KEEPING, error=str(error))
+                return False
+            return True
 
 
 def certificate_names(sock: ssl.SSLSocket | ssl.SSLObject) -> CertificateNames:
@@ -390,16 +434,16 @@ def _revoked(crl_file: str | None) -> frozenset[int]:
         raise TlsConfigError(f"cannot use revocation list {crl_file}: {why}") from error
 
 
-def _stamp(options: TlsOptions) -> _Stamp:
-    """Return values that change when a file is written or replaced; None for a missing file."""
+def _stamp(files: tuple[str, ...]) -> _Stamp:
+    """Return values that change with a file's content, owner or mode; None for a missing file."""
     stamps: list[tuple[int, int, int] | None] = []
-    for name in options.files:
+    for name in files:
         try:
             found = os.stat(name)
         except OSError:
             stamps.append(None)
         else:
-            stamps.append((found.st_mtime_ns, found.st_size, found.st_ino))
+            stamps.append((found.st_ctime_ns, found.st_size, found.st_ino))
     return tuple(stamps)
 
 

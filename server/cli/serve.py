@@ -11,7 +11,7 @@ import os
 import platform
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, NoReturn
 
@@ -91,14 +91,19 @@ def serve(arguments: dict[str, Setting]) -> None:
     Flags have etcd's names, defaults and environment variables. Flags of etcd and k8s-dqlite that
     have no effect in Trine are accepted, and logged at start.
     """
+    read = partial(gather, arguments, dict(os.environ), read_text)
     try:
-        config, outputs = checked_config(gather(arguments, os.environ, read_text))
+        settings = read()
+        config, outputs = checked_config(settings)
     except ConfigError as fault:
         _refuse(*fault.sentences)
     except ConfigFileError as fault:
         _refuse(str(fault))
     with twins.chosen(native=config.wants_native):
-        code = run_logged(config, open_log(config.logging, outputs))
+        code = run_logged(
+            config, open_log(config.logging, outputs),
+            outputs=outputs, changed_settings=lambda: settings.differences(read()),
+        )  # fmt: skip
     outputs.close()
     sys.exit(code)
 
@@ -129,8 +134,18 @@ def _configured(settings: Settings) -> Config:
     return preflight(adopt(config, settings))
 
 
-def run_logged(config: Config, log: Logger, manager: ServiceManager | None = None) -> int:
-    """Run a member in this process; return its exit code. `manager` replaces the environment's."""
+def run_logged(
+    config: Config,
+    log: Logger,
+    manager: ServiceManager | None = None,
+    *,
+    outputs: Outputs | None = None,
+    changed_settings: Callable[[], Sequence[str]] = tuple,
+) -> int:
+    """Run a member in this process; return its exit code. `manager` replaces the environment's.
+
+    At SIGHUP it opens the `outputs` of its log again, and logs the `changed_settings`.
+    """
     # Imported here, so that a wrong flag is reported without loading the whole member.
     from server.process.member import run_member
     from server.process.platform import OsPlatform
@@ -149,7 +164,8 @@ def run_logged(config: Config, log: Logger, manager: ServiceManager | None = Non
         if joined is None:
             return 1
         config = attrs.evolve(config, joined=joined)
-    return trio.run(run_member, config, log, OsPlatform(manager))
+    ground = OsPlatform(manager, outputs=outputs, changed_settings=changed_settings)
+    return trio.run(run_member, config, log, ground)
 
 
 def _enrol(config: Config, log: Logger, manager: ServiceManager) -> bool:

@@ -31,6 +31,7 @@ _LEVELS: Final = {
 }
 _STREAMS: Final = {"default": 2, "stderr": 2, "stdout": 1, "systemd/journal": 2}
 _ROTATION_KEYS: Final = ("maxsize", "maxage", "maxbackups", "localtime", "compress")
+_APPEND: Final = os.O_WRONLY | os.O_CREAT | os.O_APPEND
 _MEGABYTE: Final = 1 << 20
 _DAY_S: Final = 86_400
 
@@ -119,6 +120,16 @@ class Outputs:
         for file in self.files:
             self._lost_unless(file.write(data))
 
+    def reopen(self) -> list[OSError]:
+        """Open the files again by their paths; return the errors of those that stay as they are."""
+        errors: list[OSError] = []
+        for file in self.files:
+            try:
+                file.reopen()
+            except OSError as error:
+                errors.append(error)
+        return errors
+
     def close(self) -> None:
         """Close the files; the standard streams stay open."""
         for file in self.files:
@@ -154,12 +165,23 @@ class LogFile:
         self._size_bytes += len(data)
         return _write_all(self._descriptor, data)
 
+    def reopen(self) -> None:
+        """Write to what the path names now, as after logrotate. Raises OSError."""
+        # Opening a named pipe without a reader would block the member.
+        new = os.open(self.path, _APPEND | os.O_NONBLOCK, 0o600)
+        try:
+            os.set_blocking(new, True)
+            self._size_bytes = os.fstat(new).st_size
+            os.dup2(new, self._descriptor, inheritable=False)  # Other threads may be logging.
+        finally:
+            os.close(new)
+
     def close(self) -> None:
         """Close the file."""
         os.close(self._descriptor)
 
     def _open(self) -> None:
-        self._descriptor = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+        self._descriptor = os.open(self.path, _APPEND, 0o600)
         self._size_bytes = os.fstat(self._descriptor).st_size
 
     def _rotate(self, rotation: Rotation) -> None:

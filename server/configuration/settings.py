@@ -38,6 +38,13 @@ class Settings:
     given: Mapping[str, Setting]
     notices: tuple[Notice, ...] = ()
 
+    def differences(self, other: Settings) -> list[str]:
+        """Return the names of the settings that `other` adds, lacks, or gives another text."""
+        own, others = (
+            {(name, setting.text) for name, setting in each.given.items()} for each in (self, other)
+        )
+        return sorted({name for name, _ in own ^ others})
+
 
 def gather(
     arguments: Mapping[str, Setting],

@@ -71,7 +71,7 @@ def main(parent: socket.socket) -> int:
         return 2
     log = _Log(open_log(config.logging, outputs).sink, parent=parent)
     with twins.chosen(native=config.wants_native):
-        code = run_logged(config, log, _Manager(log, "parent", parent=parent))
+        code = run_logged(config, log, _Manager(log, "parent", parent=parent), outputs=outputs)
     outputs.close()
     return code
 

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 import trio
-from attrs import define
+from attrs import define, field
 
 from core.model.errors import Failure
 from net.disk import DiskFull
@@ -35,16 +35,29 @@ class Rotation:
     log: Logger
     wake: Callable[[], None]
     in_thread: Callable[[Callable[[], Sequence[Key]]], Awaitable[Sequence[Key]]]
+    _asked: trio.Event = field(factory=trio.Event, init=False)
+    _askers: list[Callable[[bool], None]] = field(factory=list[Callable[[bool], None]], init=False)
 
     async def run(self, reload_ms: int) -> None:
-        """Rotate whenever a file needs another key than the first; 0: read no keys again."""
+        """Rotate whenever a file needs another key than the first; 0: read keys only on request."""
         self.log.info("encryption at rest is on", key=self.disk.keyring.current_id)
         while True:
             if old := self._old_keys():
                 await self._rotate(old)
-            await trio.sleep((reload_ms or RETRY_MS) / 1000)
-            if reload_ms:
-                await self._reload()
+            with trio.move_on_after((reload_ms or RETRY_MS) / 1000):
+                await self._asked.wait()
+            askers, self._askers, self._asked = self._askers, [], trio.Event()
+            if reload_ms or askers:
+                has_keys = await self._reload()
+                for tell in askers:
+                    tell(has_keys)
+
+    async def reload(self) -> bool:
+        """Have `run` read the keys now, or after a rotation under way; return if it took them."""
+        send, receive = trio.open_memory_channel[bool](1)
+        self._askers.append(send.send_nowait)
+        self._asked.set()
+        return await receive.receive()
 
     def _needed_keys(self) -> set[str]:
         store = self.disk.vfs.key_id_of(self.driver.store.path)
@@ -57,7 +70,7 @@ class Rotation:
         self.driver.metrics.encryption_keys_needed = 1 + len(old)
         return old
 
-    async def _reload(self) -> None:
+    async def _reload(self) -> bool:
         keyring = self.disk.keyring
         try:
             keys = await self.in_thread(keyring.read)
@@ -70,8 +83,9 @@ class Rotation:
                 "start again",
                 reason=str(error),
             )
-            return
+            return False
         keyring.replace(keys)
+        return True
 
     async def _rotate(self, old: list[str]) -> None:
         key = self.disk.keyring.current_id

@@ -60,6 +60,7 @@ class Assembled(NamedTuple):
     control: ControlServices
     reactor: Reactor
     departures: Departures | None
+    credentials: Credentials
 
 
 def assemble(
@@ -110,7 +111,8 @@ def assemble(
     departures = _departures(config, opened, handle, reactor, log)
     if peers is not None:
         peers.start(sockets.wake, port.dirty)
-    return Assembled(loop, handle, endpoint, control, reactor, departures)
+    credentials = maintenance.auth.credentials
+    return Assembled(loop, handle, endpoint, control, reactor, departures, credentials)
 
 
 def _departures(

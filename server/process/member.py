@@ -9,6 +9,7 @@ import traceback
 from collections.abc import Sequence
 from functools import partial
 from inspect import signature
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -29,6 +30,7 @@ from server.configuration.config import Config
 from server.process.assembly import (
     REMOVED_MS as REMOVED_MS,
     REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES,
+    Assembled,
     assemble,
 )
 from server.process.compactor import Compactor
@@ -40,7 +42,11 @@ from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
 from server.process.recover import Directory, Opened, RefusedToStartError
+from server.process.reloading import Reloadable, jwt_keys
 from server.process.verifier import Verifier
+
+if TYPE_CHECKING:
+    from server.encryption.rotation import Rotation
 
 EXIT_OK = 0
 EXIT_FAILED = 1
@@ -120,7 +126,7 @@ async def _run(
         raise
     monitor = MonitorRequests()
     parts = assemble(config, opened, sockets, log, platform, boundary, monitor)
-    loop, handle, endpoint, services, reactor, departures = parts
+    loop, handle, endpoint, services, reactor, departures, credentials = parts
     code = EXIT_FAILED
     try:
         async with trio.open_nursery() as nursery:
@@ -128,12 +134,18 @@ async def _run(
             make = partial(MemberMonitor, opened, endpoint, config, where, log, nursery)
             end = None if departures is None else departures.end
             start_monitor = partial(monitor.start, make)
-            running = Running(opened, handle, reactor, start_monitor, when_stopped=end)
+            rotation = _rotation(where, opened, parts, platform, log)
+            keys = jwt_keys(config.authentication.jwt, credentials, log)
+            keys += [] if rotation is None else [Reloadable("encryption keys", rotation.reload)]
+            running = Running(
+                opened, handle, reactor, start_monitor, when_stopped=end, reloadables=keys
+            )
             await platform.attend(nursery, running, log)
             nursery.start_soon(_guard_reserve, opened, where, platform, log)
             services.start(nursery)
             nursery.start_soon(_back_up, config, opened, services, metrics, log)
-            _start_rotation(nursery, config, running, platform, log)
+            if rotation is not None:
+                nursery.start_soon(rotation.run, config.encryption.reload_ms)
             _serve_tokens(nursery, config, running, services, log)
             _start_upkeep(nursery, config, running, platform, log)
             await reactor.run()
@@ -188,6 +200,7 @@ def _close(opened: Opened, handle: MemberHandle, log: Logger) -> int:
     except (OSError, JournalFailed, StoreError) as error:
         _report_io_error(error, log)
         return EXIT_FAILED
+    log.report_left_out()
     log.info("stopped")
     return EXIT_OK
 
@@ -198,17 +211,16 @@ def _report_io_error(error: BaseException, log: Logger) -> None:
               error=str(error), cause=str(error.__cause__ or ""))  # fmt: skip
 
 
-def _start_rotation(
-    nursery: trio.Nursery, config: Config, running: Running, platform: Platform, log: Logger
-) -> None:
-    disk, driver = platform.directory(config).disk, running.opened.driver
-    if isinstance(disk, EncryptedDisk):
-        from server.encryption.rotation import Rotation
+def _rotation(
+    where: Directory, opened: Opened, parts: Assembled, platform: Platform, log: Logger
+) -> "Rotation | None":
+    if not isinstance(where.disk, EncryptedDisk):
+        return None
+    from server.encryption.rotation import Rotation
 
-        rotation = Rotation(
-            disk, driver, running.handle, log, running.reactor.wake, platform.in_thread
-        )
-        nursery.start_soon(rotation.run, config.encryption.reload_ms)
+    return Rotation(
+        where.disk, opened.driver, parts.handle, log, parts.reactor.wake, platform.in_thread
+    )
 
 
 def _serve_tokens(

@@ -32,7 +32,7 @@ from net.raft.membership import Membership
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
-from net.transport.tls import CertificateNames, ServerTls, TlsOptions, dialling_context
+from net.transport.tls import CertificateNames, DiallingTls, ServerTls, TlsOptions
 from server.configuration.config import Config
 from server.process.identity import cluster_id, member_id
 from server.process.recover import (
@@ -220,12 +220,20 @@ class LogRoster:
         return self.driver.node.state.removed
 
 
-def socket_dialler(config: Config, adopt: Adopt, wake: Callable[[], None]) -> SocketDialler:
-    """Return the dialler with this member's certificates. Raises TlsConfigError."""
+def dialling_tls(config: Config, log: Logger) -> DiallingTls | None:
+    """Return the TLS of connections that this member opens, if any. Raises TlsConfigError."""
     options = peer_tls(config)
+    return None if options is None else DiallingTls(options, config.peer_dial_pair, log)
+
+
+def socket_dialler(
+    config: Config, adopt: Adopt, wake: Callable[[], None], tls: DiallingTls | None = None
+) -> SocketDialler:
+    """Return the dialler with this member's certificates. Raises TlsConfigError."""
+    tls = tls or dialling_tls(config, SILENT)
     return SocketDialler(
-        None if options is None else lambda: dialling_context(options, config.peer_dial_pair),
-        _judge(options),
+        None if tls is None else tls.context,
+        _judge(peer_tls(config)),
         adopt,
         config.peer_plaintext,
         wake=wake,

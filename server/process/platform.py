@@ -33,14 +33,23 @@ from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Rol
 from net.transport.reactor import Reactor
 from net.transport.sockets import EpollSockets, Sockets
 from net.transport.syncer import HelperJobs, password_thread, threads
-from net.transport.tls import ALPN_CLIENT, ALPN_GRPC, ALPN_HTTP, ServerTls, TlsConfigError
+from net.transport.tls import (
+    ALPN_CLIENT,
+    ALPN_GRPC,
+    ALPN_HTTP,
+    DiallingTls,
+    ServerTls,
+    TlsConfigError,
+)
 from server.configuration import control_socket
 from server.configuration.config import Config
 from server.configuration.data_directories import has_etcd_database
+from server.configuration.logs import Outputs
 from server.http.control import listen_control
 from server.process.monitor import MemberMonitor
 from server.process.neighbours import bar_etcd, guard_against_kubeadm
 from server.process.peering import (
+    dialling_tls,
     founding,
     has_peers,
     identity_of,
@@ -52,6 +61,7 @@ from server.process.peering import (
 )
 from server.process.readiness import Readiness
 from server.process.recover import Directory, Opened, open_member
+from server.process.reloading import Reloadable, Reloader, certificates, log_files
 from server.process.stopping import STOP_SIGNALS
 from server.process.systemd import ServiceManager
 
@@ -77,6 +87,8 @@ class Running:
     """Starts the monitor, given a function that stops the member. A simulation never calls it."""
     when_stopped: Callable[[], None] | None = field(default=None, kw_only=True)
     """Called by `stop`, first of all."""
+    reloadables: Sequence[Reloadable] = field(default=(), kw_only=True)
+    """What SIGHUP reloads, besides the platform's own log files and certificates."""
 
     def stop(self, grace_ms: int) -> None:
         """Transfer leadership, disconnect clients, and stop once all open requests are answered.
@@ -153,9 +165,22 @@ class OsPlatform:
     helpers: Helpers = staticmethod(threads)
     password_helper = staticmethod(password_thread)
 
-    def __init__(self, manager: ServiceManager | None = None) -> None:
-        """`manager` is notified of the member's status; None without a service manager."""
+    def __init__(
+        self,
+        manager: ServiceManager | None = None,
+        *,
+        outputs: Outputs | None = None,
+        changed_settings: Callable[[], Sequence[str]] = tuple,
+    ) -> None:
+        """`manager` is notified of the member's status; None without a service manager.
+
+        SIGHUP opens the `outputs` of the log again, and logs the `changed_settings`.
+        """
         self._manager = manager or ServiceManager(SILENT)
+        self._outputs = outputs or Outputs()
+        self._changed_settings = changed_settings
+        self._client_tls: list[ServerTls] = []
+        self._peer_tls: list[ServerTls | DiallingTls] = []
         self._etcd: RealLock | None = None
         """The lock of an etcd whose data was taken over."""
         self._sockets: EpollSockets | None = None
@@ -170,6 +195,8 @@ class OsPlatform:
         keep_private()
         _raise_file_limit(log)
         listeners = _listeners(config, log)
+        self._client_tls = [at.tls for at in listeners if at.tls and at.role is not Role.PEER]
+        self._peer_tls = [at.tls for at in listeners if at.tls and at.role is Role.PEER]
         wanted = (*config.listen_client, *config.listen_http, *config.listen_metrics)
         bound = [str(each.url) for each in listeners if each.role is not Role.PEER]
         self._urls = bound[len(bound) - len(wanted) :]  # The control socket, if any, is first.
@@ -251,8 +278,10 @@ class OsPlatform:
         """Return the connections to the other members; None for a single member."""
         if not has_peers(config):
             return None
+        tls = dialling_tls(config, log)
+        self._peer_tls += [] if tls is None else [tls]
         return peers_over(
-            socket_dialler(config, self._adopt, self._wake), config, opened, maintenance, log,
+            socket_dialler(config, self._adopt, self._wake, tls), config, opened, maintenance, log,
             where=self.directory(config), bits=self.bits, clock_us=self.now_us,
         )  # fmt: skip
 
@@ -290,10 +319,18 @@ class OsPlatform:
     async def attend(self, nursery: trio.Nursery, running: Running, log: Logger) -> None:
         """Handle signals, notify the service manager, and collect garbage while the member runs."""
         self._reactor = reactor = running.reactor
-        await nursery.start(_obey_signals, running, self._manager, log)
+        parts = (
+            *log_files(self._outputs, log),  # First, so that the new files have the other lines.
+            *certificates("certificates for clients", self._client_tls),
+            *certificates("certificates for members", self._peer_tls),
+            *running.reloadables,
+        )
+        reloader = Reloader(parts, self._changed_settings, log)
+        nursery.start_soon(reloader.run)
+        await nursery.start(_obey_signals, running, self._manager, reloader, log)
         make = running.make_monitor
         monitor = None if make is None else make(lambda: running.stop(GRACE_MS))
-        nursery.start_soon(_each_second, monitor)
+        nursery.start_soon(_each_second, monitor, log)
         readiness = Readiness(
             running.opened.driver, running.handle, log, self._manager,
             urls=self._urls, wake=reactor.wake, now_ms=self.now_ms,
@@ -343,6 +380,7 @@ def _tls(config: Config, url: ListenUrl, role: Role, log: Logger) -> ServerTls |
 async def _obey_signals(
     running: Running,
     manager: ServiceManager,
+    reloader: Reloader,
     log: Logger,
     *,
     task_status: trio.TaskStatus[None],
@@ -353,8 +391,7 @@ async def _obey_signals(
         asked = 0
         async for number in signals:
             if number == signal.SIGHUP:
-                log.info("going on after SIGHUP: certificates are read at each new connection, "
-                         "keys at their interval, other settings at a restart")  # fmt: skip
+                reloader.ask()
                 continue
             asked += 1
             log.info("stopping", signal=signal.Signals(number).name, asked=asked)
@@ -365,7 +402,7 @@ async def _obey_signals(
                 running.reactor.stop(0)
 
 
-async def _each_second(monitor: MemberMonitor | None) -> None:
+async def _each_second(monitor: MemberMonitor | None, log: Logger) -> None:
     """Collect young objects, and give the monitor its tick in the same wake-up.
 
     Stored data is never cyclic, yet a full collection would walk all of it (85 to 177 ms at 1M
@@ -378,6 +415,7 @@ async def _each_second(monitor: MemberMonitor | None) -> None:
         await trio.sleep(1)
         gc.collect(0)
         gc.freeze()
+        log.report_left_out()
         if monitor is not None:
             monitor.tick()
 

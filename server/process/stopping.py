@@ -7,7 +7,8 @@
 
 Process 1 of a container only gets signals that it has a handler for, so there is one at any time.
 SIGPWR and SIGQUIT act like SIGTERM: container managers send SIGPWR when their machine shuts down,
-and k8s-dqlite accepts both. SIGHUP never stops a member: operators send it to reload.
+and k8s-dqlite accepts both. SIGHUP never stops a member: one that serves
+reloads (`server/process/reloading.py`).
 """
 
 from __future__ import annotations
@@ -34,10 +35,14 @@ def end_at_signals(log: Logger | None = None) -> None:
                      signal=signal.Signals(number).name)  # fmt: skip
         os._exit(0)
 
+    def go_on(_number: int, _frame: FrameType | None) -> None:
+        if log is not None:
+            log.warn("ignoring SIGHUP: this member starts or stops; send it again once it is ready")
+
     for each in STOP_SIGNALS:
         signal.signal(each, end)
     # Not SIG_IGN, which the processes that a member starts would inherit.
-    signal.signal(signal.SIGHUP, lambda _number, _frame: None)
+    signal.signal(signal.SIGHUP, go_on)
 
 
 def dump_stacks_at_faults() -> None:

@@ -96,7 +96,7 @@ def test_each_signal_that_stops_it_lets_it_close_its_store(
 def test_a_hangup_is_logged_and_a_watchdog_kill_leaves_the_stacks(tmp_path: Path) -> None:
     with running(trine(tmp_path / "d")) as member:
         os.kill(member.pid, signal.SIGHUP)
-        until(lambda: "going on after SIGHUP" in member.log_text(), "it is not logged")
+        until(lambda: "finished the reload after SIGHUP" in member.log_text(), "it is not logged")
         assert json.loads(member.get("/health"))["health"] == "true"
         resource.prlimit(member.pid, resource.RLIMIT_CORE, (0, 0))
         os.kill(member.pid, signal.SIGABRT)

@@ -18,6 +18,7 @@ from net.transport.revocation import RevocationListError, revoked_serials
 from net.transport.tls import (
     DATES_EVERY_S,
     CertificateNames,
+    DiallingTls,
     ServerTls,
     TlsConfigError,
     TlsOptions,
@@ -390,3 +391,16 @@ def test_a_reload_may_be_asked_for(authority: Authority) -> None:
     assert tls.reload()
     Path(files.cert_file).unlink()
     assert not tls.reload()
+
+
+def test_a_member_dials_with_the_last_files_that_were_usable(authority: Authority) -> None:
+    lines, listening = Lines(), authority.issue("listening", "localhost")
+    shown = authority.issue("shown", "localhost")
+    trusting = attrs.evolve(options(listening), trusted_ca_file=authority.ca_file)
+    tls = DiallingTls(trusting, (shown.cert_file, shown.key_file), lines.log)
+    first = tls.context()
+    replace(Path(shown.key_file), Path(listening.key_file).read_bytes())
+    assert ([tls.context(), tls.context()], lines.having("keeping the old")) == ([first] * 2, 1)
+    assert not tls.reload()
+    authority.issue("shown", "localhost")
+    assert tls.context() is not first
