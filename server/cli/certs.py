@@ -21,6 +21,7 @@ from server.cli.control_requests import (
     write_out_option,
 )
 from server.cli.keys import given_disk, key_options
+from server.cli.service import installed_service
 from server.trust.authority import YEAR_S, new_key, private_text, public_text, read_certificate
 from server.trust.errors import TrustError
 from server.trust.founding import found, write_for_flags
@@ -34,6 +35,12 @@ _out_option = click.option(
     default=".",
     show_default=True,
     help="Directory for the files.",
+)
+_authority_option = click.option(
+    "--authority",
+    is_flag=True,
+    help="Also give the authority new dates, if it has expired or was made under a wrong clock. "
+    "It keeps its key.",
 )
 
 
@@ -86,9 +93,12 @@ def init(name: str, address: str, data_dir: str) -> None:
         except StoreError as error:
             raise TrustError(str(error)) from error
     where = f"--data-dir {shlex.quote(data_dir)}"
+    service = installed_service()
+    is_service = service is not None and service.serves(data_dir)
+    start = "systemctl enable --now trine" if is_service else f"trine serve {where}"
     click.echo(
         f"The certificates of {name} are in {MemberFiles.of(data_dir).directory}.\n"
-        f"Start it:          trine serve {where}\n"
+        f"Start it:          {start}\n"
         f"Add a member:      trine token create NAME {where}\n"
         f"Connect a client:  trine certs client NAME {where}"
     )
@@ -117,10 +127,11 @@ def client(name: str, out: str, ttl_s: int, data_dir: str) -> None:
         raise click.UsageError("ca.crt is the authority's file: choose another name.")
     with reporting("certs client"):
         cluster = request(data_dir, "list-keys", {})
-        if not target.has("ca.crt"):
-            target.write("ca.crt", cluster["authority"])
-        elif target.read("ca.crt", str) != cluster["authority"]:
+        known = target.read("ca.crt", str) if target.has("ca.crt") else None
+        if known is not None and not _is_same(known, cluster["authority"]):
             raise TrustError(f"{target.path('ca.crt')} is of another authority: give another --out")
+        if known != cluster["authority"]:
+            target.write("ca.crt", cluster["authority"])
         renews = target.has(key_file)
         if not renews and target.has(certificate):
             raise TrustError(f"{target.path(certificate)} has no key beside it: move it away")
@@ -140,6 +151,15 @@ def client(name: str, out: str, ttl_s: int, data_dir: str) -> None:
         f"For etcdctl and trine:\n  export ETCDCTL_ENDPOINTS={urls} ETCDCTL_CACERT={ca} "
         f"ETCDCTL_CERT={crt} ETCDCTL_KEY={secret}"
     )
+
+
+def _is_same(text: str, authority: str) -> bool:
+    """Whether a file has only this authority, with whatever dates."""
+    try:
+        has_key = read_certificate(text).key == read_certificate(authority).key
+    except TrustError:
+        return False
+    return has_key and text.count("-----BEGIN") == 1
 
 
 @certs.command("list")
@@ -169,8 +189,9 @@ def revoke(name: str, data_dir: str) -> None:
 
 
 @certs.command()
+@_authority_option
 @data_dir_option
-def renew(data_dir: str) -> None:
+def renew(data_dir: str, authority: bool = False) -> None:
     """Renew this member's certificate now.
 
     A member does that by itself 120 days before the end. It needs no restart.
@@ -183,6 +204,12 @@ def renew(data_dir: str) -> None:
                 "cluster with tokens. trine certs client and trine certs files renew their files "
                 "when you run them again"
             )
+        if authority:
+            own.write("ca.crt", own.authority().renewed(now_s).certificate)
+            click.echo(
+                f"Renewed {own.path('ca.crt')}. Do the same on the other members, then run "
+                "trine certs client again for each client."
+            )
         own.renew(own.read("member.crt", read_certificate).hosts, now_s)
     click.echo(f"Renewed {own.path('member.crt')}; it lasts until {time_text(now_s + YEAR_S)}.")
 
@@ -190,7 +217,10 @@ def renew(data_dir: str) -> None:
 @certs.command()
 @click.argument("members", type=_member_type, nargs=-1, required=True, metavar="NAME=ADDRESS...")
 @_out_option
-def files(members: tuple[tuple[str, frozenset[str]], ...], out: str) -> None:
+@_authority_option
+def files(
+    members: tuple[tuple[str, frozenset[str]], ...], out: str, authority: bool = False
+) -> None:
     """Make or renew files for a cluster that etcd's flags define.
 
     Writes two authorities, a certificate for the client root, and a directory to copy to each
@@ -200,7 +230,7 @@ def files(members: tuple[tuple[str, frozenset[str]], ...], out: str) -> None:
         raise click.UsageError("a name is given twice: write NAME=ADDRESS,ADDRESS.")
     now_s = time.time()
     with reporting("certs files"):
-        write_for_flags(out, dict(members), now_s)
+        write_for_flags(out, dict(members), now_s, renews_authorities=authority)
     for name, _ in members:
         click.echo(f"Copy {os.path.join(out, name)} to the member {name}.")
     click.echo(

@@ -6,6 +6,7 @@ Rule: no command removes a key, or overwrites a snapshot.
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from collections.abc import Generator
 from contextlib import closing, contextmanager
@@ -27,6 +28,7 @@ from net.store.encrypted_disk import EncryptedDisk, keyring_of, require_store_ke
 from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
 from server.cli.output import json_text, progress, table, tell
+from server.cli.service import installed_service
 from server.encryption import directory
 from server.encryption.inventory import DAMAGED, PLAIN, keys_needed
 from server.process.recover import state_faults
@@ -51,6 +53,9 @@ def add_key(file: str) -> None:
     with _told("add-key"):
         _prepend(os.path.realpath(file), key)
     click.echo(f"Added key {key.id} to {file}. Keep a copy: without the key the data is lost.")
+    service = installed_service()
+    if service is not None and not service.can_read(file):
+        click.echo(f"The service cannot read it yet: chown {service.user} {shlex.quote(file)}")
 
 
 def _prepend(path: str, key: Key) -> None:

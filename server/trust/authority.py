@@ -58,6 +58,13 @@ class Authority:
             raise TrustError("the certificate of the authority does not belong to its key")
         return cls(certificate, key)
 
+    def renewed(self, now_s: float) -> Self:
+        """Return this authority with new dates. Raises TrustError if Trine did not make it."""
+        new = self.create(self.key, now_s)
+        if read_certificate(new.certificate).name != read_certificate(self.certificate).name:
+            raise TrustError("Trine did not make this authority: renew it with the tool that did")
+        return new
+
     def issue(
         self, name: str, key: PublicKey, hosts: Collection[str], now_s: float, ttl_s: int = YEAR_S
     ) -> str:

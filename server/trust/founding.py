@@ -43,10 +43,20 @@ def found(disk: Disk, data_dir: str, name: str, address: str, now_s: float) -> N
         lock.release()
 
 
-def write_for_flags(directory: str, members: Mapping[str, Set[str]], now_s: float) -> None:
+def write_for_flags(
+    directory: str,
+    members: Mapping[str, Set[str]],
+    now_s: float,
+    *,
+    renews_authorities: bool = False,
+) -> None:
     """Write or renew the files of members with these hosts. Raises TrustError, OSError."""
     top = KeyFiles(directory)
     clients, peers = top.ensure_authority("ca", now_s), top.ensure_authority("peer-ca", now_s)
+    if renews_authorities:
+        clients, peers = clients.renewed(now_s), peers.renewed(now_s)
+        top.write("ca.crt", clients.certificate)
+        top.write("peer-ca.crt", peers.certificate)
     top.write("client.crt", clients.issue("root", top.ensure_key("client").public_key(), (), now_s))
     for name, hosts in members.items():
         own = KeyFiles(top.path(name))

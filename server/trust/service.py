@@ -47,7 +47,14 @@ from server.http.documents import (
 )
 from server.management.tables import ManagementError
 from server.trust import tokens
-from server.trust.authority import YEAR_S, fingerprint, is_signed, private_text, read_public
+from server.trust.authority import (
+    YEAR_S,
+    Authority,
+    fingerprint,
+    is_signed,
+    private_text,
+    read_public,
+)
 from server.trust.client_keys import certification
 from server.trust.errors import TrustError
 from server.trust.join_token import JoinToken, claim_of, hash_of
@@ -77,7 +84,8 @@ class TrustService:
         self._tables = parts.tables
         self._nursery = nursery
         self._keeper = Keeper(parts, trust)
-        self._authority = MemberFiles.of(parts.config.data_dir).authority()
+        self._files = MemberFiles.of(parts.config.data_dir)
+        self._authority = self._files.authority()
 
     def start(self, control: Control) -> None:
         """Register the paths, and start the keeper."""
@@ -188,10 +196,20 @@ class TrustService:
             log.info("admitted a member", name=token.name, member=token.member, peer_urls=urls)
         return {
             "id": token.member,
-            "authority": self._authority.certificate,
+            "authority": self._authority_text(),
             "authorityKey": private_text(self._authority.key),
             "trust": self._parts.copy().fields(),
         }
+
+    def _authority_text(self) -> str:
+        """Return the authority's certificate; `trine certs renew` may have changed its dates."""
+        try:
+            self._authority = self._files.read(
+                "ca.crt", lambda text: Authority.of(text, self._authority.key)
+            )
+        except (OSError, TrustError) as error:
+            self._parts.log.warn("cannot read the authority; keeping the old one", error=str(error))
+        return self._authority.certificate
 
     # Keys of clients.
 
@@ -220,7 +238,7 @@ class TrustService:
             for row in rows
         ]  # fmt: skip
         urls = sorted(url for each in state.members.values() for url in each.client_urls)
-        return {"rows": listed, "authority": self._authority.certificate, "clientURLs": urls}
+        return {"rows": listed, "authority": self._authority_text(), "clientURLs": urls}
 
     async def _revoke_key(self, fields: Fields) -> Fields:
         name = _name(fields)

@@ -4,6 +4,7 @@ Rule: nothing is written and no member is asked here, so a wrong flag costs no t
 quotes the token.
 """
 
+import shlex
 import socket
 from collections.abc import Iterator
 from ipaddress import ip_address
@@ -80,10 +81,17 @@ def _configured(settings: Settings) -> Config:
 def _trusting(config: Config, files: MemberFiles, token: JoinToken | None) -> Config:
     """Check this machine, and connect the listeners with a trust store."""
     trust, client, peer = TrustStore(), config.client_tls, config.peer_tls
+    where = f"--data-dir {shlex.quote(config.data_dir)}"
+    remedy = (
+        f"run trine certs renew --authority {where} on each member, "
+        f"then trine certs client NAME {where} for each client"
+    )
     if client is not None and client.trusted_ca_file == files.path("ca.crt"):
-        client = attrs.evolve(client, judge=trust.client_refusal)
+        client = attrs.evolve(client, judge=trust.client_refusal, authority_remedy=remedy)
     if peer is not None:
-        peer = attrs.evolve(peer, judge=trust.peer_refusal, admits_guests=True)
+        peer = attrs.evolve(
+            peer, judge=trust.peer_refusal, admits_guests=True, authority_remedy=remedy
+        )
     # The member's own files may not exist before it has joined.
     is_own = client is None or client.cert_file == files.path("member.crt")
     checked = preflight(attrs.evolve(config, client_tls=None if is_own else client, peer_tls=None))
