@@ -8,11 +8,11 @@ Rule: pure, and linear in the set and the objects.
 
 from typing import Final, TypeAlias
 
-from server.objects.nodes import Budget, Node, Tree, UnreadableError, checked, parsed_json
+from server.objects.nodes import Budget, Node, Tree, UnreadableError, from_json
 
 _Key: TypeAlias = tuple[str, ...]
 
-_KEY_FIELDS_MAX: Final = 8
+_KEY_NODES_MAX: Final = 16
 
 
 def has_gained(before: Node, after: Node) -> bool:
@@ -56,7 +56,7 @@ def _keys_of(member: str) -> Tree:
     if not member.startswith("k:"):
         return {}
     try:
-        keys = checked(parsed_json(member[2:].encode()), Budget(1 + _KEY_FIELDS_MAX), 0)
+        keys = from_json(member[2:].encode(), Budget(_KEY_NODES_MAX), 0)
     except UnreadableError:
         return {}
     return keys if isinstance(keys, dict) else {}

@@ -16,6 +16,7 @@ DEPTH_MAX: Final = 128
 NODES_MAX: Final = 1 << 20
 """More than an object within kube-apiserver's limit of 3 MiB has."""
 
+_BYTES_PER_NODE: Final = 128
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 
 
@@ -29,9 +30,9 @@ class Budget:
     def __init__(self, nodes_max: int) -> None:
         self._left = nodes_max
 
-    def spend(self, depth: int = 0) -> None:
-        """Count one node at a depth. Raises UnreadableError."""
-        self._left -= 1
+    def spend(self, depth: int = 0, searched_bytes: int = 0) -> None:
+        """Count one node at a depth, and bytes that are searched. Raises UnreadableError."""
+        self._left -= 1 + searched_bytes // _BYTES_PER_NODE
         if self._left < 0 or depth > DEPTH_MAX:
             raise UnreadableError
 
@@ -41,8 +42,14 @@ def text_of(data: bytes) -> str:
     return data.decode("utf-8", "replace")
 
 
-def parsed_json(data: bytes) -> object:
+def from_json(data: bytes, budget: Budget, depth: int) -> Node:
+    """Return what JSON holds. Raises UnreadableError."""
+    return checked(parsed_json(data, budget), budget, depth)
+
+
+def parsed_json(data: bytes, budget: Budget) -> object:
     """Return what JSON holds, yet to be `checked`. Raises UnreadableError."""
+    budget.spend(searched_bytes=len(data))
     try:
         return json.loads(text_of(data))
     except (ValueError, RecursionError) as fault:

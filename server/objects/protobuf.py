@@ -19,9 +19,8 @@ from server.objects.nodes import (
     Node,
     Tree,
     UnreadableError,
-    checked,
     finite,
-    parsed_json,
+    from_json,
     text_of,
 )
 from server.objects.schema import Empty, Field, Shape, message_named
@@ -142,6 +141,7 @@ def _guessed(raw: Raw, budget: Budget, depth: int) -> Node:
         return raw
     if isinstance(raw, Fixed):
         return int.from_bytes(raw.data, "little")
+    budget.spend(searched_bytes=len(raw))
     text = text_of(raw)
     is_text = "\ufffd" not in text and text.replace("\n", "").replace("\t", "").isprintable()
     # A newline is also the tag of a first field with a length.
@@ -169,7 +169,7 @@ def _embedded(fields: _Fields, budget: Budget, depth: int) -> Node:
     data = bytes_at(fields, 1)
     if data.startswith(CBOR_MAGIC):
         return from_cbor(data, budget, depth)
-    return checked(parsed_json(data), budget, depth) if data else None
+    return from_json(data, budget, depth) if data else None
 
 
 def _strings(fields: _Fields, budget: Budget, depth: int) -> Node:

@@ -45,7 +45,7 @@ def _read(value: bytes, budget: Budget, *, is_whole: bool) -> Tree | None:
             case Encoding.CBOR:
                 node = from_cbor(value, budget, 0)
             case Encoding.JSON:
-                parsed = cast("dict[str, object]", parsed_json(value))
+                parsed = cast("dict[str, object]", parsed_json(value, budget))
                 names = parsed if is_whole else [name for name in _HEAD if name in parsed]
                 node = checked({name: parsed[name] for name in names}, budget, 0)
             case Encoding.ENCRYPTED | Encoding.PLAIN:

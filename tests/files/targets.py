@@ -19,6 +19,7 @@ from struct import pack, unpack_from
 from typing import NamedTuple
 
 import lz4.frame
+import yaml
 from google.protobuf.message import DecodeError
 
 from core.mvcc.loading import load
@@ -40,7 +41,12 @@ from server.configuration.dqlite import DqliteFileError
 from server.configuration.settings import gather
 from server.configuration.storage_directory import look
 from server.configuration.text_file import read_text
+from server.objects.hiding import without_secrets
+from server.objects.metadata import metadata_of, writer_of
+from server.objects.trees import tree_of
+from server.objects.yaml_text import as_yaml
 from tests.files import making
+from tests.support import stored_objects
 
 NEXT = b"<next>"
 """Divides an input into parts, so that an insertion moves no byte of the others."""
@@ -305,6 +311,28 @@ _STORAGE_DIRECTORIES = (
     )),
 )  # fmt: skip
 
+
+def kubernetes_value(data: bytes, _directory: Path) -> bool:
+    """A stored value, and the version before it. A tree must survive JSON and YAML."""
+    value, _, previous = _stretched(data).partition(NEXT)
+    metadata, tree = metadata_of(value), tree_of(value)
+    writer = writer_of(value, previous or None)
+    assert writer is None or writer in {each.name for each in metadata.managers}
+    if tree is not None:
+        assert json.loads(json.dumps(tree, ensure_ascii=False, allow_nan=False).encode()) == tree
+        shown = without_secrets(tree)
+        text = as_yaml(shown)
+        assert text.replace("\n", "").isprintable()
+        assert yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)) == shown
+    return tree is not None
+
+
+def _kubernetes_values(_directory: Path) -> list[bytes]:
+    real = [each.value for each in stored_objects.corpus().values() if each.shown]
+    versions = (stored_objects.written_by("a", count) for count in (1, 0))
+    return [*real, real[0] + NEXT + real[0], NEXT.join(versions)]
+
+
 TARGETS = {
     "kine_file": Target(kine_file, _kine_files),
     "kine_rows": Target(kine_rows, lambda _: [_KINE_ROWS]),
@@ -317,4 +345,5 @@ TARGETS = {
     "dqlite_answers": Target(dqlite_answers, lambda _: [_DQLITE_ANSWERS]),
     "configuration": Target(configuration, lambda _: _CONFIGURATIONS),
     "storage_directory": Target(storage_directory, lambda _: _STORAGE_DIRECTORIES),
+    "kubernetes_value": Target(kubernetes_value, _kubernetes_values),
 }
