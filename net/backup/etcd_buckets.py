@@ -289,7 +289,7 @@ class Database:
     def members(self) -> Table:
         """Return the members as rows of Trine's table."""
         try:
-            found = (_member_of(value) for _, value in self.reader.items(b"members"))
+            found = (member_of(value) for _, value in self.reader.items(b"members"))
             members = {member.id: member for member in found}
             removed = {_id_of(int(each, 16)) for each, _ in self.reader.items(b"members_removed")}
             return rows(members, removed)
@@ -325,7 +325,7 @@ def _revision_of(place: bytes) -> tuple[int, int]:
     raise ValueError(f"{place[:_TOMBSTONE_BYTES].hex()} is no revision")
 
 
-def _member_of(value: bytes) -> Member:
+def member_of(value: bytes) -> Member:
     """Return the member in a value of the bucket `members`. Raises ValueError, RecursionError."""
     parsed: object = json.loads(value)
     if not isinstance(parsed, dict):

@@ -5,7 +5,7 @@ import re
 from base64 import b64decode
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from functools import partial
+from functools import cached_property, partial
 from hashlib import sha256
 from typing import Any, Final
 
@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError
 from core.apply.machine import apply
 from core.auth.commands import UserAdd, UserChangePassword
 from core.auth.users import rows as auth_rows
-from core.model.members import from_rows
+from core.model.members import Member
 from core.model.operations import (
     AlarmSet,
     AuthenticatedCommand,
@@ -31,6 +31,7 @@ from core.mvcc.ranges import PageCounts
 from core.mvcc.state import State
 from net.backup import etcd_log
 from net.backup.etcd_buckets import Database
+from net.backup.etcd_members import members_of
 from net.backup.source import NO_NOTES
 from net.disk import Disk, DiskLocked, File, hold
 from net.observe.excerpts import excerpt
@@ -86,7 +87,7 @@ class EtcdDirectory:
         """`log`: where the write-ahead log is, if etcd ran with --wal-dir."""
         path = os.path.join(directory, DATABASE)
         log = log or os.path.join(directory, LOG)
-        self._directory = directory
+        self._disk, self._directory, self._log_dir = disk, directory, log
         with ExitStack() as opened:
             try:
                 opened.callback(hold(path, alone=False).release)
@@ -102,7 +103,6 @@ class EtcdDirectory:
             # All count, as for a member that wins the next election: etcd acknowledges a write
             # before its commit index is durable.
             self._entries = self.log.entries
-            self._member_ids = self._named_members()
             known = sha256(seal.sha256_of(file, file.size_bytes()))
             for entry in self._entries:
                 known.update(entry.SerializeToString())
@@ -111,19 +111,34 @@ class EtcdDirectory:
         self.scrubbed = self.database.finished
         self._facts: Facts | None = None
 
+    @cached_property
+    def members(self) -> Mapping[int, Member]:
+        """The members of its cluster, as etcd would list them after a start. Raises StoreError."""
+        return members_of(self._disk, self._directory, self._log_dir, self.database, self.log)
+
     @property
     def member_ids(self) -> set[int]:
-        """The members of its cluster, with those that only the end of the log names."""
-        return self._member_ids
+        """The ids of `members`, and its own."""
+        return {self.log.member_id, *self.members}
 
-    def _named_members(self) -> set[int]:
-        members, _ = from_rows(self.database.members())
-        named = {self.log.member_id, *members}
-        for entry in self.log.entries:
-            if entry.Type != _NORMAL:
-                with self._parsing(entry):
-                    named.add(ConfChange.FromString(entry.Data).NodeID)
-        return named
+    @property
+    def torn_end(self) -> str:
+        """A sentence on the entries that a tear in the log has cut off; "" if there is no tear."""
+        tear, kept = self.log.tear, self.database.index + len(self._entries)
+        if tear is None:
+            return ""
+        cut = (
+            f"{tear.path} has a torn write at {tear.at}, as after a power loss. As in etcd, the "
+            f"data ends with entry {kept}"
+        )
+        if tear.commit_index > kept:
+            return (
+                f"{cut}. But later records say that entry {tear.commit_index} was committed: "
+                "acknowledged writes may be lost, so restart clients that watch or cache"
+            )
+        if tear.last_index > kept:
+            return f"{cut}; the entries up to {tear.last_index} are left out"
+        return cut
 
     @contextmanager
     def _parsing(self, entry: Entry) -> Generator[None]:
@@ -187,7 +202,10 @@ class EtcdDirectory:
 
         Raises DecodeError and ValueError.
         """
-        if entry.Type != _NORMAL or not entry.Data:
+        if entry.Type != _NORMAL:
+            ConfChange.FromString(entry.Data)
+            return None
+        if not entry.Data:
             return None
         try:
             request = InternalRaftRequest.FromString(entry.Data)

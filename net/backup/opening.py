@@ -6,9 +6,11 @@ from enum import Enum
 from typing import Final
 
 from net.backup.bbolt import MAGIC, MAGIC_OFFSET
+from net.backup.dbctl import DbctlBackup, is_unpacked_backup
 from net.backup.etcd_source import DATABASE, EtcdDirectory, EtcdFile
 from net.backup.kine import Kine, is_kines
 from net.backup.source import Source
+from net.backup.tar_stream import is_tar
 from net.backup.trine_source import TrineFile
 from net.disk import Disk, File, RealDisk
 from net.store import connection, files, schema, seal
@@ -34,6 +36,7 @@ class Kind(Enum):
     TRINE = "Trine"
     ETCD = "etcd"
     KINE = "kine"
+    DBCTL = "microk8s dbctl"
 
 
 def kind_of(path: str, disk: Disk) -> Kind:
@@ -49,12 +52,14 @@ def kind_of(path: str, disk: Disk) -> Kind:
             return Kind.ETCD
         if files.generations(disk, path) or names & {"format", "journal"}:
             return Kind.TRINE
+        if is_unpacked_backup(path):
+            return Kind.DBCTL
         raise StoreError(f"{path} has no data of Trine or etcd")
-    file = disk.open(path, writable=False)
-    try:
+    with closing(disk.open(path, writable=False)) as file:
         header = file.read(0, 100)
-    finally:
-        file.close()
+        is_database = header.startswith((ENCRYPTED, _SQLITE)) or _is_etcds(file)
+        if not is_database and is_tar(file):
+            return Kind.DBCTL
     if header.startswith(ENCRYPTED):
         require_readable(disk, path)
     if header[MAGIC_OFFSET:].startswith(_BBOLT):
@@ -70,7 +75,7 @@ def kind_of(path: str, disk: Disk) -> Kind:
 
 
 def open_source(path: str, disk: Disk, *, is_hashed: bool = True, vfs: str | None = None) -> Source:
-    """Open a snapshot of Trine or etcd, the data directory of a stopped etcd, or kine's database.
+    """Open a snapshot, the data directory of a stopped etcd, kine's database, or dbctl's backup.
 
     Without `is_hashed` a copied database without a hash is accepted too. Raises StoreError for
     anything else, and for a snapshot whose content does not match its hash.
@@ -79,6 +84,8 @@ def open_source(path: str, disk: Disk, *, is_hashed: bool = True, vfs: str | Non
     with disk_errors(path):
         if kind is Kind.KINE:
             return Kine(path)
+        if kind is Kind.DBCTL:
+            return DbctlBackup(disk, path)
         if is_directory(path, disk):
             if kind is Kind.ETCD:
                 return EtcdDirectory(disk, path)

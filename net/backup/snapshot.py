@@ -16,6 +16,7 @@ import attrs
 
 from core.management.database import for_new_cluster
 from net.backup import etcd_snapshot
+from net.backup.dbctl import DbctlBackup
 from net.backup.etcd_source import DATABASE, EtcdFile
 from net.backup.opening import open_source, verified
 from net.backup.source import Source
@@ -78,7 +79,7 @@ def status(path: str, *, disk: Disk | None = None) -> Status:
         hash=int.from_bytes(digest[:4], "big"),
         revision=facts.revision,
         total_keys=len(live),
-        size_bytes=_size_bytes(path),
+        size_bytes=source.size_bytes if isinstance(source, DbctlBackup) else _size_bytes(path),
         schema_version=schema.SCHEMA_VERSION,
         index=facts.index,
         term=facts.term,

@@ -94,14 +94,38 @@ class Entry(_message.Message):
     def __init__(self, Type: _Optional[int] = ..., Term: _Optional[int] = ..., Index: _Optional[int] = ..., Data: _Optional[bytes] = ...) -> None: ...
 
 class ConfChange(_message.Message):
-    __slots__ = ("ID", "Type", "NodeID")
+    __slots__ = ("ID", "Type", "NodeID", "Context")
     ID_FIELD_NUMBER: _ClassVar[int]
     TYPE_FIELD_NUMBER: _ClassVar[int]
     NODEID_FIELD_NUMBER: _ClassVar[int]
+    CONTEXT_FIELD_NUMBER: _ClassVar[int]
     ID: int
     Type: int
     NodeID: int
-    def __init__(self, ID: _Optional[int] = ..., Type: _Optional[int] = ..., NodeID: _Optional[int] = ...) -> None: ...
+    Context: bytes
+    def __init__(self, ID: _Optional[int] = ..., Type: _Optional[int] = ..., NodeID: _Optional[int] = ..., Context: _Optional[bytes] = ...) -> None: ...
+
+class SnapFile(_message.Message):
+    __slots__ = ("crc", "data")
+    CRC_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    crc: int
+    data: bytes
+    def __init__(self, crc: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
+
+class SnapshotMetadata(_message.Message):
+    __slots__ = ("index",)
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    def __init__(self, index: _Optional[int] = ...) -> None: ...
+
+class Snapshot(_message.Message):
+    __slots__ = ("data", "metadata")
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
+    data: bytes
+    metadata: SnapshotMetadata
+    def __init__(self, data: _Optional[bytes] = ..., metadata: _Optional[_Union[SnapshotMetadata, _Mapping]] = ...) -> None: ...
 
 class RequestHeader(_message.Message):
     __slots__ = ("ID", "username", "auth_revision")

@@ -17,8 +17,6 @@ from typing import Final, Literal, NamedTuple, NoReturn, TypeVar
 import click
 
 from core.model.members import Member
-from net.backup.etcd_source import LOG, EtcdDirectory
-from net.backup.etcd_v2 import may_have_v2_keys
 from net.backup.snapshot import (
     BUMP_REVISION,
     Status,
@@ -30,12 +28,13 @@ from net.encryption.keys import KeyMissing
 from net.pb import rpc_pb2
 from net.store.batch import Identity
 from net.store.errors import StoreError
+from server.cli.cautions import left_behind
 from server.cli.client import CallError, access_of, access_options, snapshot as receive
 from server.cli.k8s_dqlite import readable
 from server.cli.keys import given_disk, key_options
 from server.cli.output import Advance, json_text, progress, table, tell
 from server.configuration.atomic_files import replace_file
-from server.configuration.data_directories import CERTS, K8S_DQLITE, has_etcd_database, owner_of
+from server.configuration.data_directories import CERTS, owner_of
 from server.configuration.memory import size_text
 from server.configuration.numbers import whole
 from server.configuration.urls import UrlError, advertised
@@ -172,8 +171,8 @@ def _receive(file: File, parts: Iterable[rpc_pb2.SnapshotResponse], advance: Adv
 def status(path: str, write_out: str) -> None:
     """Check the snapshot PATH, and show its revision and size.
 
-    PATH may also be a snapshot or the data directory of a stopped etcd, kine's database, or the
-    storage directory of k8s-dqlite.
+    PATH may also be a snapshot or the data directory of a stopped etcd, kine's database, the
+    storage directory of k8s-dqlite, or a backup of microk8s dbctl.
     """
     try:
         with readable(path) as source:
@@ -296,14 +295,14 @@ def restore(
     """Create the data directory of a new cluster from the snapshot PATH.
 
     PATH may be a snapshot of Trine or etcd, the data directory of a stopped etcd, kine's database,
-    or the storage directory of k8s-dqlite.
+    the storage directory of k8s-dqlite, or a backup of microk8s dbctl.
 
     For a cluster of several members run this once for each, with the same --initial-cluster and
     --initial-cluster-token, and its own --name and --initial-advertise-peer-urls. Then start all
     of them with their usual flags.
     """
     del initial_memory_map_size  # bbolt's; runbooks of etcdutl may have it.
-    is_directory = os.path.isdir(path) and owner_of(path) != K8S_DQLITE
+    is_directory = owner_of(path) == "etcd"
     if raise_to is not None and bump_revision is not None:
         raise click.UsageError("give --raise-to or --bump-revision, not both.")
     if is_directory and raise_to is None and bump_revision is None:
@@ -333,16 +332,7 @@ def restore(
 
 def _cautions(path: str, directory: str) -> Iterator[str]:
     """Yield what a restore cannot see to by itself."""
-    if has_etcd_database(path) and owner_of(path) == "etcd":
-        with closing(EtcdDirectory(RealDisk(), path)) as source:
-            count = len(source.member_ids)
-        if count > 1:
-            yield (
-                f"{path} belongs to one of {count} members, and others may have newer data: use "
-                "the one for which trine snapshot status shows the highest term, then index."
-            )
-        if may_have_v2_keys(path, os.path.join(path, LOG)):
-            yield "Keys of etcd's v2 API were not restored: Trine does not serve that API."
+    yield from left_behind(path, given_disk())
     yield (
         f"A snapshot has no certificates. If the old data directory has {CERTS}, copy that folder "
         f"into {directory} before the start: without it the member serves without TLS."

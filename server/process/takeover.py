@@ -14,7 +14,6 @@ import os
 import shutil
 from typing import Final
 
-from core.model.members import from_rows
 from net.backup.bbolt import Reader
 from net.backup.etcd_source import DATABASE, LOG, EtcdDirectory
 from net.backup.etcd_v2 import may_have_v2_keys
@@ -78,7 +77,7 @@ def _copy(data: str, wal_dir: str, log: Logger, disk: Disk) -> None:
     source = EtcdDirectory(disk, data, log_dir)
     try:
         has_v2 = may_have_v2_keys(data, log_dir)
-        members, _ = from_rows(source.database.members())
+        members, torn_end = source.members, source.torn_end
         if len(source.member_ids) > 1:
             raise RefusedToStartError(
                 f"{data} belongs to an etcd cluster of {len(source.member_ids)} members, of which "
@@ -114,6 +113,8 @@ def _copy(data: str, wal_dir: str, log: Logger, disk: Disk) -> None:
         cluster=f"{made.cluster_id:x}",
         way_back="trine snapshot save backup.db, then etcdutl snapshot restore backup.db",
     )
+    if torn_end:
+        log.warn(torn_end)
     if has_v2:
         log.warn("clients have used etcd's v2 API, which Trine does not serve: those keys are only "
                  "in etcd's files, so do not delete them", data_dir=data)  # fmt: skip

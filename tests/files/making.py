@@ -2,9 +2,11 @@
 
 import json
 import sqlite3
+import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
 from hashlib import sha256
+from io import BytesIO
 from pathlib import Path
 from struct import pack
 
@@ -168,6 +170,42 @@ def etcd_directory(path: Path, log: bytes, buckets: Buckets = BUCKETS) -> Path:
     (path / "member/wal").mkdir()
     (path / f"member/wal/{0:016x}-{0:016x}.wal").write_bytes(log)
     return path
+
+
+def _v2_folder(**children: dict) -> dict:
+    return {"Children": children or None}
+
+
+_V2_MEMBER = _v2_folder(raftAttributes={"Value": json.dumps({"peerURLs": MEMBER["peerURLs"]})})
+_V2_CLUSTER = _v2_folder(members=_v2_folder(**{"9": _V2_MEMBER}), removed_members=_v2_folder())
+V2_STORE = json.dumps({"Root": _v2_folder(**{"0": _V2_CLUSTER})}).encode()
+
+
+def v2_snapshot(store: bytes, index: int) -> bytes:
+    """Return a file member/snap/*.snap."""
+    data = stored.Snapshot(data=store, metadata={"index": index}).SerializeToString()
+    return stored.SnapFile(crc=crc32c(data), data=data).SerializeToString()
+
+
+def dbctl_files(pairs: Iterable[tuple[bytes, bytes]]) -> dict[str, bytes]:
+    """Return the files that `k8s-dqlite migrator` writes, in the folder that dbctl packs."""
+    return {
+        f"backup/{number}.{suffix}": content
+        for number, pair in enumerate(pairs)
+        for suffix, content in zip(("key", "data"), pair, strict=True)
+    }
+
+
+def tar(files: Iterable[tuple[str, bytes]], form: int = tarfile.PAX_FORMAT, **fields) -> bytes:
+    """Return an archive of names and contents; `fields` are those of each header."""
+    packed = BytesIO()
+    with tarfile.open(fileobj=packed, mode="w", format=form) as archive:
+        for name, content in files:
+            header = tarfile.TarInfo(name)
+            for field, value in {"size": len(content), "mtime": 1.5, **fields}.items():
+                setattr(header, field, value)
+            archive.addfile(header, BytesIO(content))
+    return packed.getvalue()
 
 
 NODES = pack("<BQQ", 1, 1, 7) + b"127.0.0.1:1\0\1"

@@ -9,8 +9,10 @@ sentence and leaves no file, or it makes a store on which a member can start. No
 an address in its input, or opens a path in it.
 """
 
+import gzip
 import json
 import re
+import tarfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from io import BytesIO
@@ -27,8 +29,11 @@ from net.backup import bbolt, snapshot
 from net.backup.dqlite import DqliteNode
 from net.backup.dqlite_directory import Replica
 from net.backup.dqlite_log import checksum
+from net.backup.etcd_source import EtcdDirectory
 from net.backup.facts import facts_in
-from net.pb.storage_pb2 import Record
+from net.disk import RealDisk
+from net.event_loop.founding import to_pack
+from net.pb.storage_pb2 import ConfChange, Record
 from net.store import connection
 from net.store.batch import Identity
 from net.store.errors import StoreError
@@ -196,6 +201,22 @@ def etcd_requests(data: bytes, directory: Path) -> bool:
     return _restored(making.etcd_directory(directory / "etcd", log))
 
 
+def etcd_members(data: bytes, directory: Path) -> bool:
+    """The v2 store of etcd 3.5, then the changes of members in its log."""
+    store, *changes = _stretched(data).split(NEXT)
+    entries = (making.entry(n, each, kind=1) for n, each in enumerate(changes, making.APPLIED + 1))
+    meta = {b"consistent_index": pack(">Q", making.APPLIED)}
+    log = making.etcd_log((*making.HEAD, *entries))
+    making.etcd_directory(directory, log, {**making.BUCKETS, b"meta": meta})
+    (directory / "member/snap/1.snap").write_bytes(making.v2_snapshot(store, making.APPLIED))
+    with _judged(StoreError) as refused, closing(EtcdDirectory(RealDisk(), str(directory))) as etcd:
+        to_pack(list(etcd.members.values()))
+    return not refused
+
+
+_LEARNER = ConfChange(Type=3, NodeID=5, Context=b'{"id":5,"isLearner":true,"peerURLs":["h"]}')
+
+
 def dqlite_log(data: bytes, directory: Path) -> bool:
     """A closed segment with one entry, and an open one."""
     for name, part in zip((f"{1:016}-{1:016}", "open-1"), data.split(NEXT), strict=False):
@@ -239,6 +260,27 @@ def _replayed(directory: Path) -> bool:
     with _judged(StoreError) as refused:
         Replica(str(directory), "k8s", str(directory / "copy"), is_running=False)
     return not refused
+
+
+def dbctl_archive(data: bytes, directory: Path) -> bool:
+    """Blocks of a tar file, whose headers get a right checksum."""
+    file = bytearray(_joined(data, 512))
+    for at in range(0, len(file), 512):
+        if file.startswith(b"ustar", at + 257):
+            file[at + 148 : at + 156] = b" " * 8
+            file[at + 148 : at + 155] = b"%06o\0" % sum(file[at : at + 512])
+    return dbctl_gzip(gzip.compress(file, 1), directory)
+
+
+def dbctl_gzip(data: bytes, directory: Path) -> bool:
+    (directory / "backup.tar.gz").write_bytes(data)
+    return _restored(directory / "backup.tar.gz")
+
+
+def _dbctl_archives() -> list[bytes]:
+    files = making.dbctl_files([(b"/a", b"1"), (b"/b", b"")])
+    long = [(f"{'n' * 100}/{name}", files[name]) for name in list(files)[:2]]
+    return [making.tar(files.items()), making.tar(long), making.tar(long, tarfile.GNU_FORMAT)]
 
 
 class _Answers(BytesIO):
@@ -340,9 +382,14 @@ TARGETS = {
     "etcd_buckets": Target(etcd_buckets, _etcd_pairs),
     "etcd_log": Target(etcd_log, lambda _: [making.etcd_log()]),
     "etcd_requests": Target(etcd_requests, lambda _: [NEXT.join(making.REQUESTS)]),
+    "etcd_members": Target(
+        etcd_members, lambda _: [making.V2_STORE + NEXT + _LEARNER.SerializeToString()]
+    ),
     "dqlite_log": Target(dqlite_log, _dqlite_logs),
     "dqlite_snapshot": Target(dqlite_snapshot, _dqlite_snapshots),
     "dqlite_answers": Target(dqlite_answers, lambda _: [_DQLITE_ANSWERS]),
+    "dbctl_archive": Target(dbctl_archive, lambda _: [_split(e, 512) for e in _dbctl_archives()]),
+    "dbctl_gzip": Target(dbctl_gzip, lambda _: [gzip.compress(_dbctl_archives()[0], mtime=0)]),
     "configuration": Target(configuration, lambda _: _CONFIGURATIONS),
     "storage_directory": Target(storage_directory, lambda _: _STORAGE_DIRECTORIES),
     "kubernetes_value": Target(kubernetes_value, _kubernetes_values),

@@ -18,6 +18,7 @@ from net.backup.bbolt import PAGE_BYTES
 from net.backup.dqlite import DqliteNode
 from net.backup.dqlite_directory import Replica
 from net.backup.dqlite_log import checksum
+from net.backup.etcd_source import EtcdDirectory
 from net.backup.kine import Kine
 from net.backup.opening import open_source
 from net.backup.source import OvertakenError
@@ -319,6 +320,59 @@ def test_a_log_of_etcd_that_ends_within_a_record_has_the_records_before(tmp_path
         (tmp_path / f"{0:016x}-{0:016x}.wal").write_bytes(whole[:size])
         log = etcd_log.read(RealDisk(), str(tmp_path), APPLIED)
         assert [each.Index for each in log.entries] == [NEXT]
+
+
+PUTS = [
+    entry(index, request(put=pb.PutRequest(key=b"%d" % index, value=b"v" * 1500)))
+    for index in range(NEXT, NEXT + 3)
+]
+
+
+def commit(index: int) -> tuple[int, bytes]:
+    return making.STATE, stored.HardState(commit=index).SerializeToString()
+
+
+def torn(records, at: int) -> bytes:
+    """Return a file of etcd's log in which the sector with this offset was never written."""
+    log = bytearray(making.etcd_log((*HEAD, *records)) + bytes(1024))
+    log[at - at % 512 : at - at % 512 + 512] = bytes(512)
+    return bytes(log)
+
+
+def offset(records) -> int:
+    return len(making.etcd_log((*HEAD, *records))) - 64
+
+
+@pytest.mark.parametrize("at", range(512, offset(PUTS), 512))
+def test_any_empty_sector_ends_etcds_log_and_is_named(tmp_path: Path, at: int) -> None:
+    directory = making.etcd_directory(tmp_path, torn(PUTS, at))
+    kept = APPLIED + sum(offset(PUTS[:count]) <= at for count in (1, 2, 3))
+    with closing(EtcdDirectory(RealDisk(), str(directory))) as files:
+        assert files.torn_end.endswith(f"ends with entry {kept}" + (
+            f"; the entries up to {NEXT + 2} are left out" if at + 512 <= offset(PUTS[:2]) else ""
+        ))  # fmt: skip
+    assert loaded(directory).applied_index == kept
+
+
+def test_an_empty_size_does_not_hide_the_committed_entries_behind_it(tmp_path: Path) -> None:
+    log = bytearray(making.etcd_log((*HEAD, *PUTS, commit(NEXT + 2))))
+    log[offset(PUTS[:1]) : offset(PUTS[:1]) + 8] = bytes(8)
+    directory = making.etcd_directory(tmp_path / "e", bytes(log))
+    told = trine("snapshot", "restore", str(directory), f"--data-dir={tmp_path}/d")
+    assert told.code == 0
+    assert "ends with entry 8. But later records say that entry 10 was committed" in told.err
+
+
+def test_a_log_that_lacks_committed_entries_is_refused(tmp_path: Path) -> None:
+    records = PUTS[0], commit(NEXT + 1), *PUTS[1:]
+    directory = making.etcd_directory(tmp_path / "e", torn(records, offset(records[:2]) + 600))
+    assert refusal(directory).endswith("it ends at entry 8, but entry 9 was committed")
+
+
+def test_only_the_last_file_of_etcds_log_can_be_torn(tmp_path: Path) -> None:
+    directory = making.etcd_directory(tmp_path / "e", torn(PUTS, 1024))
+    (directory / f"member/wal/{1:016x}-{NEXT + 3:016x}.wal").write_bytes(making.etcd_log(HEAD))
+    assert refusal(directory).endswith(f"0.wal is damaged at {offset(()) + 8}")
 
 
 def test_a_damaged_note_of_a_takeover_is_refused(tmp_path: Path) -> None:

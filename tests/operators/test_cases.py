@@ -22,6 +22,7 @@ from pathlib import Path
 import pytest
 from attrs import frozen
 
+from tests.support.programs import OLD_ETCD, OLDEST_ETCD
 from tests.support.sources import CHECKOUT
 
 CASES = Path(__file__).parent / "cases"
@@ -62,6 +63,7 @@ def run(case: str, etcdctl: Path) -> Outcome:
     """Run a script against this checkout, with the programs beside etcdctl on its PATH."""
     tools = f"{etcdctl.parent}:{Path(sys.executable).parent}"
     paths = {"PATH": f"{tools}:{os.environ['PATH']}", "PYTHONPATH": str(CHECKOUT)}
+    paths |= {"OLD_ETCD": str(OLD_ETCD.path()), "ETCD34": str(OLDEST_ETCD.path().parent)}
     script = subprocess.Popen(
         [str(CASES / case)], env={**os.environ, **paths}, stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL, text=True, errors="replace", start_new_session=True,
