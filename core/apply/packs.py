@@ -6,14 +6,16 @@ function is the specification: for a usual put it gives the same state and the s
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from operator import itemgetter
 
 from core.apply.machine import Applied, apply, plain, refusal_in_log
-from core.apply.usual_puts import applied_puts, usual_puts
+from core.apply.usual_puts import applied_puts, usual_puts, usual_puts_of
+from core.auth.permissions import permits_all
 from core.events.effects import Effect, Erase, Reply
 from core.model.answers import Answer, CompactAnswer, LeaseRevokeAnswer
 from core.model.codec import Proposed
 from core.model.errors import TXN_READS_LEFT_OUT, Failure
-from core.model.operations import Compact, LeaseExpire, Put, Txn
+from core.model.operations import Command, Compact, LeaseExpire, Put, Txn
 from core.model.records import Version
 from core.mvcc.compaction import is_scrubbed, scrub_step
 from core.mvcc.state import State
@@ -24,6 +26,7 @@ from core.requests.pending_proposals import PendingProposals
 
 COMMANDS_MIN = 3
 """At least so many commands are admitted together, and their keys are prefetched."""
+_command: Callable[[Proposed], Command] = itemgetter(1)
 
 
 class Applier:
@@ -54,8 +57,13 @@ class Applier:
     def apply_pack(self, commands: Sequence[Proposed], index: int, term: int) -> list[Version]:
         """Apply the pack at (index, term); return its changes in order."""
         state, count = self._node.state, len(commands)
-        puts = usual_puts(_without_users(commands) if state.auth.enabled else commands)
         is_long = count >= COMMANDS_MIN
+        if state.auth.enabled:
+            asked = [*map(_command, commands)]
+            puts = usual_puts_of(asked)
+            is_permitted = is_long and permits_all(state, asked, puts)
+        else:
+            puts, is_permitted = usual_puts(commands), False
         if is_long:
             state.index.prefetch([put[0] for put in puts if put is not None])
         changes: list[Version] = []
@@ -64,7 +72,7 @@ class Applier:
             if puts[at] is None:
                 next(remaining)
             else:
-                may_refuse = state.alarms or state.auth.enabled
+                may_refuse = state.alarms or (state.auth.enabled and not is_permitted)
                 allowed = _allowed(state, commands, at, remaining) if may_refuse else remaining
                 versions = put_each(state, allowed)
                 if len(versions) == count:  # The whole pack (hot path).
@@ -130,10 +138,6 @@ class Applier:
         if type(write) is not Txn or sequence not in self._admission.writes.proposed:
             return True
         return self._admission.may_read(self._node.state, write, self._node.counts)
-
-
-def _without_users(commands: Sequence[Proposed]) -> list[Proposed]:
-    return [Proposed(name, plain(command)) for name, command in commands]
 
 
 def _allowed(

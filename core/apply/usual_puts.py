@@ -4,12 +4,21 @@ The usual write is a put without flags, alone or as kube-apiserver sends it: "if
 revision is this, put the key, else read it or do nothing".
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import repeat
 
 from core.apply.machine import Applied
 from core.model.answers import PutAnswer, TxnAnswer
 from core.model.codec import Proposed
-from core.model.operations import Command, CompareResult, CompareTarget, Put, Range, Txn
+from core.model.operations import (
+    AuthenticatedCommand,
+    Command,
+    CompareResult,
+    CompareTarget,
+    Put,
+    Range,
+    Txn,
+)
 from core.model.records import Version
 from core.model.tuples import new
 from core.mvcc.writes import UsualPut
@@ -22,6 +31,12 @@ _PLAIN_RANGE = Range(b"")[1:]
 def usual_puts(commands: Sequence[Proposed], /) -> list[UsualPut | None]:
     """Return each command as a usual put; None for any other."""
     return [_as_usual(proposed.command) for proposed in commands]
+
+
+def usual_puts_of(commands: Iterable[Command]) -> list[UsualPut | None]:
+    """Return each command, without its user, as a usual put; None for any other."""
+    bare = [each.command if type(each) is AuthenticatedCommand else each for each in commands]
+    return usual_puts(tuple(map(new, repeat(Proposed), zip(repeat(None), bare))))
 
 
 def applied_puts(puts: Sequence[UsualPut | None], versions: list[Version], /) -> list[Applied]:

@@ -6,8 +6,9 @@ auth revision is refused, and its client repeats it: INV-AUTH-IN-ORDER. Pure. So
 server/etcdserver/apply/auth.go and v3_server.go (behaviour, not code).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import islice
+from operator import itemgetter
 from typing import NamedTuple
 
 from core.auth.commands import (
@@ -63,6 +64,7 @@ from core.model.operations import (
 )
 from core.model.tuples import new
 from core.mvcc.state import Lease, LeaseChecks, State
+from core.mvcc.writes import UsualPut
 
 
 class Identity(NamedTuple):
@@ -91,6 +93,8 @@ _BY_MEMBERS = frozenset((Compact, AlarmSet, LeaseGrant))
 """Commands that members propose themselves, or that etcd checks only when they arrive."""
 _AUTHENTICATED = (AuthenticatedCommand, AuthenticatedQuery)
 _OPERATIONS = (Put, Txn, Range, DeleteRange)
+_ONLY_AUTHENTICATED = frozenset((AuthenticatedCommand,))
+_user = itemgetter(0, 1)
 _NOTHING = Spans(())
 REMEMBERED_KEYS_MIN = 4
 """The checks of a lease with fewer keys are not remembered."""
@@ -106,6 +110,25 @@ def refusal(state: State, request: Command | Query) -> Failure | None:
             return root_refusal(state.auth, name)
         return _refusal(state, Identity(name, auth_revision), inner)
     return None if type(request) in _BY_MEMBERS else _refusal(state, ANONYMOUS, request)
+
+
+def permits_all(state: State, commands: Sequence[Command], puts: Sequence[UsualPut | None]) -> bool:
+    """Whether `refusal` refuses none of these usual puts, in any order; False if that is not sure.
+
+    It is sure if each of their users may read and write the whole span of their keys, and the keys
+    of their leases: a few checks in place of several for each put (hot path).
+    """
+    if None in puts or set(map(type, commands)) != _ONLY_AUTHENTICATED:
+        return False
+    keys, _, lease_ids, _ = zip(*puts, strict=True)
+    auth, low, end = state.auth, min(keys), max(keys) + b"\0"
+    leases = [lease for each in set(lease_ids) for lease in _leases(state, each)]
+    return not any(
+        _key_refusal(auth, who, low, end, writes=True)
+        or _key_refusal(auth, who, low, end)
+        or _lease_refusal(auth, who, leases, writes=True)
+        for who in map(Identity._make, dict.fromkeys(map(_user, commands)))
+    )
 
 
 def root_refusal(auth: Auth, name: str) -> Failure | None:

@@ -11,7 +11,7 @@ from itertools import repeat
 from operator import itemgetter
 
 from core.apply.machine import plain
-from core.apply.usual_puts import usual_puts
+from core.apply.usual_puts import usual_puts, usual_puts_of
 from core.auth.commands import RoleGrantPermission, UserGrantRole
 from core.auth.users import escaped_size, user_row
 from core.events.effects import Reply
@@ -52,7 +52,11 @@ def are_harmless(received: Sequence[CommandReceived]) -> bool:
     """Whether `is_harmless` holds for all these commands."""
     # Usual puts are harmless, and the native module recognises them at a fraction of the cost.
     unnamed = tuple(map(new, repeat(Proposed), zip(repeat(None), map(_command, received))))
-    return all(usual_puts(unnamed)) or all(is_harmless(plain(each.command)) for each in received)
+    return (
+        all(usual_puts(unnamed))
+        or all(usual_puts_of(map(_command, received)))
+        or all(is_harmless(plain(each.command)) for each in received)
+    )
 
 
 def is_harmless(command: Command) -> bool:

@@ -7,7 +7,8 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 
 from core.apply.machine import grows, plain
-from core.auth.permissions import refusal
+from core.apply.usual_puts import usual_puts_of
+from core.auth.permissions import permits_all, refusal
 from core.cluster.pending_change import MembershipQueue
 from core.events.effects import Effect, Reply
 from core.events.inputs import CommandReceived, CommandsReceived, QueryReceived
@@ -24,6 +25,7 @@ from core.model.limits import (
 from core.model.operations import AlarmKind, AlarmSet, AuthenticatedCommand, Command, Recheck
 from core.model.records import Version
 from core.mvcc.quota import cost_of
+from core.mvcc.state import State
 from core.requests.admission import Admission, are_harmless, is_harmless
 from core.requests.early_refusals import early_refusal, lacks_space
 from core.requests.node_view import NodeView
@@ -79,7 +81,7 @@ class Commands:
             state.alarms
             or self._may_reach_a_limit(len(commands), largest)
             or largest * ENCODED_PER_BYTE_MAX >= PACK_BYTES_MAX
-            or (state.auth.enabled and any(refusal(state, each.command) for each in commands))
+            or (state.auth.enabled and not _are_permitted(state, commands))
             or (may_be_limited and any(map(self._is_limited, commands)))
         ) and are_harmless(commands)
 
@@ -165,3 +167,9 @@ class Commands:
                 proposals.add(token, command, payload)
                 return
         self._effects.append(Reply(token, failure or errors.REQUEST_TOO_LARGE))
+
+
+def _are_permitted(state: State, received: Sequence[CommandReceived]) -> bool:
+    commands = [each.command for each in received]
+    is_sure = permits_all(state, commands, usual_puts_of(commands))
+    return is_sure or not any(refusal(state, each) for each in commands)

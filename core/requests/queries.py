@@ -15,6 +15,7 @@ from core.model.operations import (
     HashKv,
     LeaseKeepAlive,
     LeaseLeases,
+    Query,
     Range,
     RangeStream,
     Recheck,
@@ -23,6 +24,7 @@ from core.model.operations import (
 from core.model.tuples import new
 from core.mvcc.listing import is_long
 from core.mvcc.ranges import read
+from core.mvcc.state import State
 from core.requests.commands import Commands
 from core.requests.leader_requests import ForwardedRequests, is_for_leader
 from core.requests.local_queries import answer_query, is_local
@@ -128,12 +130,11 @@ class Queries:
 
     def _answer_all(self, reads: list[QueryReceived]) -> None:
         state, counts, effects = self._node.state, self._node.counts, self._effects
-        if state.auth.enabled:
-            for asked in reads:
-                self.answer(asked)
-            return
+        has_users = state.auth.enabled
         for asked in reads:
-            query = asked.query
+            query: Query | None = asked.query
+            if has_users:
+                query = _permitted_range(state, asked.query)
             if type(query) is Range and not (query.range_end and is_long(state, query, counts)):
                 effects.append(new(Reply, (asked.token, read(state, query, counts))))
             else:
@@ -157,3 +158,10 @@ class Queries:
             return None
         self._lessor.renew(lease)
         return LeaseKeepAliveAnswer(state.revision, lease_id, lease.ttl_s)
+
+
+def _permitted_range(state: State, query: Query) -> Range | None:
+    """Return a user's range without its user, if it is permitted; None for any other query."""
+    if type(query) is AuthenticatedQuery and type(inner := query.query) is Range:
+        return None if refusal(state, query) else inner
+    return None

@@ -52,7 +52,7 @@ from net.http2.stream import Head, Kind
 from net.observe.metrics import Metrics
 from net.pb import rpc_pb2 as pb
 from net.pb.rpcs import RPCS
-from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary
+from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 
 CLIENT_VERSIONS_MAX = 64
 """Series of etcd_server_client_requests_total; further versions count as "other"."""
@@ -95,9 +95,20 @@ class Services:
 
     @property
     def passes_requests_on(self) -> bool:
-        """Whether `request` gives every valid put, transaction and range to the core as it is."""
+        """Whether `request` gives every valid put, transaction and range to the core as it is.
+
+        While auth is enabled that holds for those whose user `user_of` names.
+        """
         gate = self.gate
-        return not (self.users.credentials or gate.is_learner or gate.misses_leader or gate.refusal)
+        return not (gate.is_learner or gate.misses_leader or gate.refusal)
+
+    def user_of(self, connection: AnyConnection, head: Head[Method]) -> Identity | None:
+        """Return the user of requests with these headers; None if `request` has to see them."""
+        credentials = self.users.credentials
+        if credentials is None:
+            return None
+        who = self.boundary.run(Entrance.GRPC, credentials.identify, connection.owner, head.headers)
+        return who if type(who) is Identity and who.name else None
 
     def count_taken(self, head: Head[Method], count: int) -> None:
         """Update the metrics for `count` requests with the same headers, as `request` does."""

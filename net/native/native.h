@@ -47,6 +47,8 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("core.model.answers", TxnAnswer, "revision succeeded answers")                              \
   X("core.model.codec", ProposalId, "origin sequence")                                          \
   X("core.model.codec", Proposed, "id command")                                                 \
+  X("core.model.operations", AuthenticatedCommand, "user auth_revision command")                \
+  X("core.model.operations", AuthenticatedQuery, "user auth_revision query")                    \
   X("core.model.operations", Compare, "result target key range_end operand")                    \
   X("core.model.operations", Put, "key value lease prev_kv ignore_value ignore_lease")          \
   X("core.model.operations", Range,                                                             \
@@ -96,7 +98,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(form) X(handled) X(has_sent) X(head) X(id) X(inputs) X(messages_in) X(messages_out)          \
   X(method) X(metrics) X(ms) X(now) X(now_ms) X(over) X(passes_requests_on) X(pending_bytes)     \
   X(receiving) X(_request) X(send_credit) X(sending) X(sent) X(state) X(stream) X(streams)       \
-  X(streams_opened) X(token) X(took_ms) X(window)
+  X(streams_opened) X(token) X(took_ms) X(window) X(credentials) X(user_of) X(users)
 
 #define AS_FUNCTION(name, count) PyObject *native_##name(PyObject *const *args);
 #define AS_OBJECT(module, name, ...) PyObject *name;

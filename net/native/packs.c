@@ -1,7 +1,7 @@
 // Commands to the bytes of a pack and back. `core/model/codec.py` describes the layout.
 #include "native.h"
 
-enum { PUT_KIND = 1, TXN_KIND = 3, RANGE_KIND = 10 };
+enum { PUT_KIND = 1, TXN_KIND = 3, RANGE_KIND = 10, AUTHENTICATED_KIND = 32 };
 
 // The fields of a range after the size of its key, where all have their default.
 static const uint8_t ZEROS[55];
@@ -9,14 +9,43 @@ static const Span PLAIN_RANGE = {ZEROS, sizeof ZEROS};
 
 typedef struct {
   uint64_t origin, sequence;
+  bool has_user;
+  uint64_t auth_revision;
+  Span user;
   Write write;
 } Proposal;
 
+// Whether a command is a usual write, with or without its user. Sets no exception.
+static bool is_usual(PyObject *command, Proposal *into) {
+  into->has_user = IS_TUPLE(command, AuthenticatedCommand, 3);
+  if (!into->has_user) return is_usual_write(command, &into->write);
+  PyObject *user = ITEM(command, 0);
+  int64_t revision;
+  if (!PyUnicode_CheckExact(user) || !is_number(ITEM(command, 1), &revision) || revision < 0)
+    return false;
+  Py_ssize_t size;
+  const char *name = PyUnicode_AsUTF8AndSize(user, &size);
+  if (!name) {
+    PyErr_Clear();  // The twin raises it again.
+    return false;
+  }
+  into->auth_revision = (uint64_t)revision;
+  into->user = (Span){(const uint8_t *)name, (size_t)size};
+  return is_usual_write(ITEM(command, 2), &into->write);
+}
+
 static void write_proposal(Writer *writer, const Proposal *proposal) {
   const Write *write = &proposal->write;
-  write_byte(writer, write->is_conditional ? TXN_KIND : PUT_KIND);
+  const uint8_t kind = write->is_conditional ? TXN_KIND : PUT_KIND;
+  write_byte(writer, proposal->has_user ? AUTHENTICATED_KIND : kind);
   write_fixed(writer, 8, proposal->origin);
   write_fixed(writer, 8, proposal->sequence);
+  if (proposal->has_user) {
+    write_fixed(writer, 8, proposal->auth_revision);
+    write_fixed(writer, 4, proposal->user.size);
+    write_span(writer, proposal->user);
+    write_byte(writer, kind);
+  }
   if (write->is_conditional) {
     write_fixed(writer, 4, 1);  // Compares.
     write_fixed(writer, 4, 1);  // Operations on success.
@@ -66,10 +95,17 @@ static Span read_condition(Reader *reader, Write *into) {
 static bool read_proposal(Span command, Proposal *into) {
   Reader reader = reader_of(command);
   Write *write = &into->write;
-  *write = (Write){.is_conditional = skip_byte(&reader, TXN_KIND)};
-  if (!write->is_conditional && !skip_byte(&reader, PUT_KIND)) return false;
+  uint64_t kind = read_fixed(&reader, 1);
   into->origin = read_fixed(&reader, 8);
   into->sequence = read_fixed(&reader, 8);
+  into->has_user = kind == AUTHENTICATED_KIND;
+  if (into->has_user) {
+    into->auth_revision = read_fixed(&reader, 8);
+    into->user = read_span(&reader, read_fixed(&reader, 4));
+    kind = read_fixed(&reader, 1);
+  }
+  if (kind != TXN_KIND && kind != PUT_KIND) return false;
+  *write = (Write){.is_conditional = kind == TXN_KIND};
   Span compared = write->is_conditional ? read_condition(&reader, write) : (Span){0};
   write->lease = (int64_t)read_fixed(&reader, 8);
   expect_fixed(&reader, 1, 0);
@@ -91,7 +127,7 @@ static bool read_proposal(Span command, Proposal *into) {
 PyObject *native_encode(PyObject *const *args) {
   PyObject *id = args[0];
   Proposal proposal;
-  if (!PyTuple_Check(id) || PyTuple_GET_SIZE(id) != 2 || !is_usual_write(args[1], &proposal.write))
+  if (!PyTuple_Check(id) || PyTuple_GET_SIZE(id) != 2 || !is_usual(args[1], &proposal))
     return PyObject_Vectorcall(py.encode, args, 2, NULL);
   if (to_unsigned(ITEM(id, 0), &proposal.origin) || to_unsigned(ITEM(id, 1), &proposal.sequence))
     return NULL;
@@ -117,7 +153,7 @@ static int write_effect(Writer *writer, PyObject *effect, PyObject *origin) {
   Writer size_field = *writer;
   write_fixed(writer, 4, 0);
   OWNED encoded = NULL;
-  if (!payload.size && is_usual_write(ITEM(effect, 2), &proposal.write)) {
+  if (!payload.size && is_usual(ITEM(effect, 2), &proposal)) {
     if (to_unsigned(origin, &proposal.origin) || to_unsigned(ITEM(effect, 0), &proposal.sequence))
       return -1;
     write_proposal(writer, &proposal);
@@ -157,15 +193,30 @@ PyObject *native_make_pack(PyObject *const *args) {
   return pack ? PyTuple_Pack(2, pack, commands) : NULL;
 }
 
+static PyObject *decode_by_twin(Span command) {
+  OWNED bytes = bytes_of(command);
+  return bytes ? PyObject_CallOneArg(py.decode, bytes) : NULL;
+}
+
 static PyObject *decode_command(Span command) {
   Proposal proposal;
-  if (!read_proposal(command, &proposal)) {
-    OWNED bytes = bytes_of(command);
-    return bytes ? PyObject_CallOneArg(py.decode, bytes) : NULL;
+  if (!read_proposal(command, &proposal)) return decode_by_twin(command);
+  OWNED user = NULL;
+  if (proposal.has_user) {
+    user = PyUnicode_DecodeUTF8((const char *)proposal.user.start, (Py_ssize_t)proposal.user.size,
+                                NULL);
+    if (!user) {
+      PyErr_Clear();  // The twin says why.
+      return decode_by_twin(command);
+    }
   }
   OWNED origin = PyLong_FromUnsignedLongLong(proposal.origin);
   OWNED sequence = PyLong_FromUnsignedLongLong(proposal.sequence);
   OWNED decoded = command_of(&proposal.write);
+  if (user) {
+    OWNED revision = PyLong_FromUnsignedLongLong(proposal.auth_revision);
+    Py_XSETREF(decoded, untracked(TUPLE(AuthenticatedCommand, user, revision, decoded)));
+  }
   return proposed_of(origin, sequence, decoded);
 }
 

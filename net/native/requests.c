@@ -9,6 +9,8 @@ enum { OTHER, PUT, TXN, RANGE };
 typedef struct {
   PyObject *connection, *services, *streams, *memo, *now;
   PyObject *inputs;  // None if the services must see each request.
+  bool needs_users;
+  PyObject *user;  // Owned. The Identity behind `uncounted_head`, or NULL.
   int64_t now_ms, last_id, served_max, streams_max, message_bytes_max, window, soonest_ms;
   int64_t opened, received;
   PyObject *uncounted_head;  // Owned. Requests with equal headers are counted together.
@@ -104,10 +106,34 @@ static PyObject *begin_call(Intake *in, PyObject *stream, PyObject *method, PyOb
   return Py_NewRef(call);
 }
 
-static PyObject *input_of(int64_t form, PyObject *call, PyObject *operation, Span message) {
-  if (form == RANGE) return TUPLE(QueryReceived, call, operation);
-  OWNED size = size_of(message.size + (size_t)py.RAFT_ENVELOPE_BYTES);
-  return TUPLE(CommandReceived, call, operation, size);
+// With a user, it is `net.etcd.credentials.signed`.
+static PyObject *input_of(const Intake *in, int64_t form, PyObject *call, PyObject *operation,
+                          Span message) {
+  PyObject *name = in->user ? ITEM(in->user, 0) : NULL;
+  OWNED asked = !name           ? Py_NewRef(operation)
+                : form == RANGE ? TUPLE(AuthenticatedQuery, name, ITEM(in->user, 1), operation)
+                                : TUPLE(AuthenticatedCommand, name, ITEM(in->user, 1), operation);
+  if (form == RANGE) return TUPLE(QueryReceived, call, asked);
+  size_t name_size = name ? (size_t)PyUnicode_GET_LENGTH(name) : 0;
+  OWNED size = size_of(message.size + (size_t)py.RAFT_ENVELOPE_BYTES + name_size);
+  return TUPLE(CommandReceived, call, asked, size);
+}
+
+// Begins a run of requests with equal headers. It is left if `Services.user_of` names no user.
+static Took begin_run(Intake *in, PyObject *head) {
+  if (count_requests(in)) return FAILED;
+  if (in->needs_users) {
+    PyObject *args[] = {in->services, in->connection, head};
+    OWNED user = PyObject_VectorcallMethod(attribute.user_of.name, args, 3, NULL);
+    if (!user || user == Py_None) return user ? LEFT : FAILED;
+    if (!PyTuple_Check(user) || PyTuple_GET_SIZE(user) != 2 || !PyUnicode_Check(ITEM(user, 0))) {
+      wrong_type("an Identity");
+      return FAILED;
+    }
+    Py_XSETREF(in->user, Py_NewRef(user));
+  }
+  Py_XSETREF(in->uncounted_head, Py_NewRef(head));
+  return TAKEN;
 }
 
 static Took take_data(Intake *in, int64_t stream_id, Span payload) {
@@ -126,15 +152,13 @@ static Took take_data(Intake *in, int64_t stream_id, Span payload) {
   OWNED operation = NULL;
   Took parsed = receiving == py.FRESH ? parse_operation(form, message, &operation) : LEFT;
   if (parsed != TAKEN) return parsed;
+  OWNED head = GET(stream, head);
+  Took begun = !head ? FAILED : head == in->uncounted_head ? TAKEN : begin_run(in, head);
+  if (begun != TAKEN) return begun;
   OWNED request = form == RANGE ? bytes_of(message) : Py_NewRef(operation);
   OWNED call = begin_call(in, stream, method, request);
-  OWNED input = input_of(form, call, operation, message);
-  OWNED head = input ? GET(stream, head) : NULL;
-  if (!head || PyList_Append(in->inputs, input)) return FAILED;
-  if (head != in->uncounted_head) {
-    if (count_requests(in)) return FAILED;
-    Py_XSETREF(in->uncounted_head, Py_NewRef(head));
-  }
+  OWNED input = input_of(in, form, call, operation, message);
+  if (!input || PyList_Append(in->inputs, input)) return FAILED;
   in->uncounted++;
   in->received++;
   in->window -= (int64_t)payload.size;
@@ -199,7 +223,9 @@ PyObject *native_take_requests(PyObject *const *args) {
   if (reader.failed) return PyErr_Format(PyExc_IndexError, "offset outside the data");
   OWNED services = GET(connection, _handler);
   OWNED inputs = inputs_of(services);
-  OWNED requests = inputs ? GET(connection, _requests) : NULL;
+  OWNED users = inputs ? GET(services, users) : NULL;
+  OWNED credentials = GET(users, credentials);
+  OWNED requests = credentials ? GET(connection, _requests) : NULL;
   OWNED memo = GET(requests, _memo);
   OWNED streams = memo ? GET(connection, streams) : NULL;
   OWNED inbound = streams ? GET(connection, _inbound) : NULL;
@@ -208,10 +234,11 @@ PyObject *native_take_requests(PyObject *const *args) {
   if (!now) return NULL;
   if (!PyDict_Check(streams)) return wrong_type("a dict of streams");
   Intake in = {.connection = connection, .services = services, .streams = streams,
-               .memo = memo, .now = now, .inputs = inputs};
+               .memo = memo, .now = now, .inputs = inputs, .needs_users = credentials != Py_None};
   bool failed = load(&in, inbound, deadlines) || take_frames(&in, &reader.rest, &work, work_max) ||
                 store(&in, inbound, deadlines);
   Py_XDECREF(in.uncounted_head);
+  Py_XDECREF(in.user);
   if (failed) return NULL;
   return Py_BuildValue("nL", (Py_ssize_t)(data.size - reader.rest.size), (long long)work);
 }

@@ -74,5 +74,5 @@ def without_usual_puts() -> Generator[None]:
     def none(commands: Sequence[object]) -> list[None]:
         return [None] * len(commands)
 
-    with swapped(packs, "usual_puts", none):
+    with swapped(packs, "usual_puts", none), swapped(packs, "usual_puts_of", none):
         yield

@@ -11,7 +11,7 @@ from core.events.effects import Notify, Propose, Reply
 from core.events.watch_types import Events
 from core.model.answers import Done, PutAnswer
 from core.model.codec import ProposalId, Proposed, encode, encode_pack
-from core.model.operations import Compare, Put, Range, Txn
+from core.model.operations import AuthenticatedCommand, Compare, Put, Range, Txn
 from core.mvcc.loading import versions_of
 from net.native import twins
 from net.pb import rpc_pb2 as pb
@@ -55,6 +55,8 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
     client.say(usual_frames(next(ids)))
     payload = encode((LARGE, LARGE), UPDATE)
     batch = [Propose(LARGE, each, UPDATE) for each in (payload, b"")]
+    signed = AuthenticatedCommand("zo\xeb", LARGE, UPDATE)
+    batch.append(Propose(LARGE, b"", signed))
     batch.append(Propose(LARGE, b"", Put(b"key", b"value", prev_kv=True)))
     versions, proposed = versions_of(ROWS), [Proposed(ProposalId(1, 1), UPDATE)] * 2
     notice = Notify(watch.watch_stream, Events(LARGE, 1, b"events", 1, False))
@@ -69,7 +71,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "send_events": lambda: (iter([notice]), encoder, LARGE),
         "encode": lambda: ((LARGE, LARGE), UPDATE),
         "make_pack": lambda: (batch, LARGE),
-        "decode_pack": lambda: (encode_pack([payload] * 2),),
+        "decode_pack": lambda: (encode_pack([payload, encode((LARGE, LARGE), signed)]),),
         "put_version": lambda: (b"key", b"v" * 300, LARGE, LARGE, 1, LARGE, LARGE),
         "next_version": lambda: (versions[0], b"v" * 300, LARGE, LARGE, LARGE),
         "totals_of": lambda: ([*versions, None], LARGE),

@@ -2,9 +2,9 @@
 
     python -m tests.native.fuzz --seeds 2000
 
-A seed gives connections to a whole client port, damaged packs, and similar values. Both forms must
-send the same bytes, write the same log, and count the same. At the end each allocation of each
-native function fails once. It needs gcc with its sanitizers.
+A seed gives connections to a whole client port, damaged packs, and similar values. Every third has
+users. Both forms must send the same bytes, write the same log, and count the same. At the end each
+allocation of each native function fails once. It needs gcc with its sanitizers.
 """
 
 import os
@@ -12,7 +12,7 @@ import subprocess
 import sys
 import sysconfig
 from argparse import SUPPRESS, ArgumentParser, RawDescriptionHelpFormatter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from pathlib import Path
 from random import Random
@@ -31,6 +31,7 @@ from tests.native.allocations import fail_each_allocation
 from tests.native.deltas import compare_deltas
 from tests.native.rows import compare_rows
 from tests.native.traffic import LEASE_ID, Traffic, damaged
+from tests.native.users import enable_users
 from tests.support import http2_client as h2
 from tests.support.grpc_world import LEASE, GrpcWorld
 
@@ -54,7 +55,8 @@ def played(seed: int, native: bool) -> list[object]:
     with twins.chosen(native=native), TemporaryDirectory() as directory:
         world = GrpcWorld(Path(directory))
         world.connect().call(LEASE + "LeaseGrant", pb.LeaseGrantRequest(ID=LEASE_ID, TTL=9999))
-        seen = [step for _ in range(4) for step in _connection(world, chance)]
+        tokens = enable_users(world) if seed % 3 == 2 else ()
+        seen = [step for _ in range(4) for step in _connection(world, chance, tokens)]
         metrics, driver = world.metrics, world.inner.driver
         packs = driver.journal.packs()
         seen += [*packs, driver.node.state.state_hash(), *map(repr, metrics.rpc.values())]
@@ -64,7 +66,7 @@ def played(seed: int, native: bool) -> list[object]:
     return seen
 
 
-def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
+def _connection(world: GrpcWorld, chance: Random, tokens: Sequence[bytes]) -> Iterator[object]:
     world.port._settings = Http2Settings(
         streams_max=chance.choice((7, 1000, 1000)),
         message_bytes_max=chance.choice((608, 1 << 20, 1 << 20)),
@@ -72,7 +74,7 @@ def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
     connection = world.port.accepted(PeerInfo("192.0.2.1:4000"), world.now_ms)
     window = h2.frame(h2.WINDOW_UPDATE, 0, 0, chance.choice((1, 1 << 30)).to_bytes(4, "big"))
     connection.feed(h2.HANDSHAKE + h2.SETTINGS_ACK + window, world.now_ms)
-    traffic = Traffic(chance)
+    traffic = Traffic(chance, tokens)
     for _ in range(15):
         data = traffic.burst(world.inner.driver.node.state.revision)
         while (data or connection.has_more) and not connection.closing:
@@ -83,6 +85,7 @@ def _connection(world: GrpcWorld, chance: Random) -> Iterator[object]:
             data = data[size:]
             yield connection.has_more, connection.next_deadline_ms, list(connection.streams)
             yield [each.token.request for each in world.services.inputs if _is_write(each)]
+            yield [each[1:] for each in world.services.inputs if _is_write(each)]
         if chance.random() < 0.02:
             connection.drain(world.now_ms)
         for _ in range(chance.randrange(4)):

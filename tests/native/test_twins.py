@@ -13,10 +13,13 @@ from core.model.operations import Compare, Noop, Put, Range, Txn
 from core.mvcc import writes
 from net.native import twins
 from net.native.sources import FOLDER, source_hash
+from net.pb import rpc_pb2 as pb
 from tests.core.model.test_codec import INT64, KEYS, commands, proposals, usual
 from tests.native.allocations import fail_each_allocation, usual_arguments
 from tests.native.fuzz import difference, sanitized
-from tests.support.grpc_world import GrpcWorld
+from tests.native.users import enable_users
+from tests.support import http2_client as h2
+from tests.support.grpc_world import KV, GrpcWorld
 
 VALUES = st.binary(max_size=200) | st.integers(16_350, 16_400).map(bytes)
 
@@ -83,6 +86,24 @@ def test_the_usual_traffic_is_not_left_to_python(tmp_path) -> None:
     assert native.take_requests(*given) == (len(given[1]), 12)
     assert native.send_answers(*arguments["send_answers"]()) is None
     assert native.send_events(*arguments["send_events"]()) is None
+    world.inner.close()
+
+
+def test_the_usual_traffic_of_users_is_not_left_to_python(tmp_path) -> None:
+    world = GrpcWorld(tmp_path)
+    token, connection = enable_users(world)[1], world.connect().connection
+    put = pb.PutRequest(key=b"a").SerializeToString()
+    taken = []
+    for stream_id, each in enumerate((token, token, b"forged", b"forged"), start=1):
+        block = h2.block((KV + "Put").encode(), extra=[(b"token", each)])
+        data = h2.unary(2 * stream_id + 1, put, block)
+        at, _ = sys.modules[twins.MODULE].take_requests(connection, data, 0, 0, 100)
+        taken.append(at == len(data))
+        connection.feed(data[at:], world.now_ms)
+    # Python reads each new block of headers once.
+    assert taken == [False, True, False, False]
+    first, second = (each[1:] for each in world.services.inputs)
+    assert (first, first[0].user) == (second, "zo\xeb")
     world.inner.close()
 
 

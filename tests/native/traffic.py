@@ -1,5 +1,6 @@
 """What a fuzzing client sends: mostly usual requests, and near misses of them at every layer."""
 
+from collections.abc import Sequence
 from functools import lru_cache
 from random import Random
 
@@ -29,15 +30,19 @@ def damaged(chance: Random, data: bytes, odds: float = 1.0) -> bytes:
 
 
 @lru_cache
-def _block(path: str, wants_leader: bool) -> bytes:
-    return h2.block(path.encode(), wants_leader=wants_leader)
+def _block(path: str, wants_leader: bool, token: bytes) -> bytes:
+    extra = [(b"token", token)] if token else []
+    return h2.block(path.encode(), wants_leader=wants_leader, extra=extra)
 
 
 class Traffic:
     """The frames of one connection after its handshake."""
 
-    def __init__(self, chance: Random) -> None:
+    def __init__(self, chance: Random, tokens: Sequence[bytes] = ()) -> None:
+        """Requests mostly have the token of the one before."""
         self._chance = chance
+        self._tokens = tokens
+        self._token = b""
         self._last_id = 1
         self._odds = chance.choice((0, 0.002, 0.02))
         """Of faults that usually end a connection."""
@@ -70,7 +75,9 @@ class Traffic:
 
     def _headers(self, path: str) -> bytes:
         chance = self._chance
-        block = _block(path, chance.random() < 0.8)
+        if self._tokens and chance.random() < 0.2:
+            self._token = chance.choice(self._tokens)
+        block = _block(path, chance.random() < 0.8, self._token)
         if chance.random() < 0.2:
             return block
         digits = str(chance.randrange(10 ** chance.randint(1, 9)))

@@ -4,11 +4,27 @@ from random import Random
 
 import pytest
 
-from core.auth.commands import AuthEnable, UserAdd, UserGrantRole
+from core.auth.commands import (
+    AuthEnable,
+    PermissionKind,
+    RoleAdd,
+    RoleGrantPermission,
+    UserAdd,
+    UserGrantRole,
+)
+from core.auth.permissions import refusal
 from core.events.inputs import CommandReceived, CommandsReceived
 from core.model.errors import Failure
 from core.model.limits import GROWTH_PER_BYTE_MAX, PROPOSALS_WAITING_MAX
-from core.model.operations import AuthenticatedCommand, Put
+from core.model.operations import (
+    AuthenticatedCommand,
+    Compare,
+    CompareResult,
+    CompareTarget,
+    LeaseGrant,
+    Put,
+    Txn,
+)
 from core.mvcc.invariants import check
 from net.native import twins
 from sim.runs.small_limits import without_usual_puts
@@ -45,6 +61,40 @@ def test_effects_and_state_are_those_of_single_commands(seed, native) -> None:
             assert together.work() == single.work()
             assert contents(together.state) == contents(single.state)
             check(together.state)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_the_puts_of_users_are_judged_together_as_one_by_one(seed) -> None:
+    """ann may write a to c and read b to d; root's key z holds lease 1, which so is not hers."""
+    chance, together, single = Random(seed), new_node(), new_node()
+    setting_up = [
+        LeaseGrant(1, 60), LeaseGrant(2, 60), Put(b"z", b"", 1), RoleAdd("r"),
+        RoleGrantPermission("r", PermissionKind.WRITE, b"a", b"c"),
+        RoleGrantPermission("r", PermissionKind.READ, b"b", b"d"),
+        UserAdd("ann", b""), UserGrantRole("ann", "r"),
+        UserAdd("root", b""), UserGrantRole("root", "root"), AuthEnable(),
+    ]  # fmt: skip
+    for node in (together, single):
+        commit(node, setting_up)
+    now = single.state.auth.revision
+
+    def mostly(usual, *others):
+        return usual if chance.random() < 0.93 else chance.choice(others)
+
+    def write():
+        key = mostly(chance.choice((b"b", b"bb")), b"a", b"c", b"z")
+        put = Put(key, b"v", mostly(0, 1, 2))
+        guarded = Txn((Compare(CompareResult.EQUAL, CompareTarget.MOD, key, b"", 0),), (put,), ())
+        user = mostly(("ann", now), ("root", now), ("ann", now - 1), ("gone", now), ("", 0))
+        return mostly(AuthenticatedCommand(*user, chance.choice((put, guarded))), put)
+
+    for _ in range(10):
+        commands = [write() for _ in range(4)]
+        is_permitted = not any(refusal(single.state, each) for each in commands)
+        assert together.admits_all([CommandReceived(0, e, 1) for e in commands]) == is_permitted
+        with without_usual_puts():
+            due = commit(single, commands)
+        assert commit(together, commands) == due
 
 
 def test_puts_without_a_user_are_refused_from_the_command_on_that_enables_users() -> None:
