@@ -81,6 +81,8 @@ class WatchStream:
     """Whether the stream ends once there was no leader for long (`hasleader` metadata)."""
     token: object = None
     """The shell's identifier of the stream."""
+    owes_progress: bool = field(default=False, init=False)
+    """Whether a progress request waits for watchers that catch up."""
 
 
 @define(eq=False)
@@ -115,10 +117,12 @@ class Group:
     range_end: bytes
     synced: "dict[Watcher, None]" = field(factory=dict[Watcher, None])
     unsynced: "dict[Watcher, None]" = field(factory=dict[Watcher, None])
+    prev_kv_count: int = field(default=0, init=False)
+    """How many of them want previous values; at 0 those are not looked up."""
 
 
 class Change(NamedTuple):
-    """A change to send to watchers, with the key's version before it (None if compacted)."""
+    """A change to send to watchers, with the key's version before it (None if compacted or unwanted)."""
 
     version: Version
     previous: Version | None

@@ -40,6 +40,7 @@ from core.model.errors import WATCH_COMPACTED, WATCH_DUPLICATE_ID, WATCH_EMPTY_R
 from core.model.keys import EVERYTHING_ABOVE
 from core.model.limits import WATCH_MESSAGE_BYTES, WATCH_SLICE_REVISIONS
 from core.model.records import Version
+from core.model.tuples import new
 from core.mvcc.state import State
 from core.watch.range_map import RangeMap
 
@@ -115,6 +116,7 @@ class WatchHub:
         watcher = Watcher(stream, watch_id, self._group(key, end), want.start_revision, start, want)
         stream.watchers[watch_id] = watcher
         self.watcher_count += 1
+        watcher.group.prev_kv_count += want.prev_kv
         self.queue_message(stream, Created(state.revision, watch_id))
         if start > state.revision:
             watcher.group.synced[watcher] = None
@@ -132,12 +134,22 @@ class WatchHub:
         if watcher is not None:
             self._drop(watcher)
             self.queue_message(stream, Canceled(state.revision, watch_id))
+            if stream.owes_progress:
+                self.request_progress(state, stream)
 
     def request_progress(self, state: State, stream: WatchStream) -> None:
-        """Send a progress notification for the whole stream if all its watchers are synced."""
+        """Send a progress notification for the whole stream, once all its watchers are synced.
+
+        As in etcd there is none for a stream with a watcher of the future, or a compacted one.
+        """
+        stream.owes_progress = False
         watchers = stream.watchers.values()
-        if watchers and all(w.synced and state.revision >= w.start for w in watchers):
+        if not watchers or any(w.compacted or state.revision < w.start for w in watchers):
+            return
+        if all(w.synced for w in watchers):
             self.queue_message(stream, Progress(state.revision, -1))
+        else:
+            stream.owes_progress = True
 
     def unblock(self, stream: WatchStream) -> None:
         """Mark a stream's connection as writable; catch-up then continues its watchers."""
@@ -156,7 +168,9 @@ class WatchHub:
                     pending = touched.get(group)
                     if pending is None:
                         pending = touched[group] = []
-                    pending.append(Change(version, self.previous_of(state, version, before)))
+                    wants = group.prev_kv_count
+                    previous = self.previous_of(state, version, before) if wants else None
+                    pending.append(new(Change, (version, previous)))
         for group, pending in touched.items():
             self.deliver(group, pending, state.revision)
 
@@ -201,6 +215,8 @@ class WatchHub:
                 self.join_group(watcher)
             else:
                 more = True
+        for stream in {w.stream: None for w in runnable if w.synced and w.stream.owes_progress}:
+            self.request_progress(state, stream)
         return more
 
     def has_work(self) -> bool:
@@ -242,10 +258,12 @@ class WatchHub:
         group.unsynced.pop(watcher, None)
         self.unsynced.pop(watcher, None)
         if not watcher.compacted:
-            self.watcher_count -= 1
-            self._forget_if_empty(group)
+            self._leave_group(watcher)
 
-    def _forget_if_empty(self, group: Group) -> None:
+    def _leave_group(self, watcher: Watcher) -> None:
+        group = watcher.group
+        self.watcher_count -= 1
+        group.prev_kv_count -= watcher.want.prev_kv
         if not group.synced and not group.unsynced:
             del self._groups[group.key, group.range_end]
             self._map.remove(group.key, group.range_end)
@@ -267,8 +285,7 @@ class WatchHub:
         watcher.compacted = True
         watcher.group.unsynced.pop(watcher)
         del self.unsynced[watcher]
-        self.watcher_count -= 1
-        self._forget_if_empty(watcher.group)
+        self._leave_group(watcher)
         self.queue_message(watcher.stream, Compacted(watcher.id, compact_revision))
 
     def previous_of(self, state: State, version: Version, before: "_Before") -> Version | None:
@@ -301,8 +318,9 @@ class WatchHub:
             last = version.mod
             for group in matching(version.key):
                 if group.unsynced:
-                    change = Change(version, self.previous_of(state, version, before))
-                    touched.setdefault(group, []).append(change)
+                    wants = group.prev_kv_count
+                    previous = self.previous_of(state, version, before) if wants else None
+                    touched.setdefault(group, []).append(Change(version, previous))
                     size += len(version.key) + version.value_size
         for group, pending in touched.items():
             watchers = [w for w in group.unsynced if not w.stream.blocked and w.next <= high]

@@ -64,6 +64,8 @@ class _Stream(WatchStream):
         self.watches: dict[int, _Watch] = {}
         self.due_ms = due_ms
         self.is_stalled = False
+        self.awaited: tuple[_Watch, ...] = ()
+        """Its watches when it asked for progress, until it gets that."""
         self._ids = count()
 
     def free_id(self) -> int:
@@ -151,7 +153,8 @@ class WatchesFuzzer(CoreFuzzer):
         for number in (*compacted, self.pick(99, *stream.watches)):
             due = [(self.state.revision, number)] if stream.watches.pop(number, None) else []
             told = only(Notify, self.step(inputs.WatchCanceled(stream, number)))
-            same("answer to a cancel", [each.message for each in told], due)
+            answers = [e.message for e in told if not isinstance(e.message, messages.Progress)]
+            same("answer to a cancel", answers, due)
 
     def _stall(self) -> None:
         stream = self.pick(*self._streams)
@@ -196,6 +199,9 @@ class WatchesFuzzer(CoreFuzzer):
                 active += not watch.is_compacted
                 if not stream.is_stalled and not watch.is_compacted:
                     self._require_synced(watch)
+            is_unchanged = [*map(id, stream.awaited)] == [*map(id, stream.watches.values())]
+            if stream.awaited and is_unchanged and not stream.is_stalled:
+                assert any(w.is_compacted for w in stream.awaited), "a progress request is dropped"
         same(
             "watches that are neither cancelled nor compacted", self.node.hub.watcher_count, active
         )
@@ -209,6 +215,9 @@ class WatchesFuzzer(CoreFuzzer):
 
     def _request_progress(self) -> None:
         stream = self.pick(*self._streams)
+        watches = tuple(stream.watches.values())
+        has_begun = all(each.want.start_revision <= self.state.revision for each in watches)
+        stream.awaited = watches if has_begun else ()
         told = only(Notify, self.step(inputs.WatchProgressReceived(stream)))
         if all(map(self._is_current, stream.watches.values())):
             same("answers to a progress request", len(told), min(1, len(stream.watches)))
@@ -245,6 +254,8 @@ class WatchesFuzzer(CoreFuzzer):
                 watch.is_compacted = True
             elif isinstance(message, messages.Progress):
                 same("revision of progress", message.revision, self.state.revision)
+                if message.watch_id == -1:
+                    stream.awaited = ()
                 for number, watch in stream.watches.items():
                     if message.watch_id in (number, -1):
                         self._require_synced(watch)

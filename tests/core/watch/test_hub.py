@@ -63,6 +63,16 @@ def a_request_for_progress_is_always_answered(monkeypatch: Patch) -> None:
     monkeypatch.setattr(WatchHub, "request_progress", answering)
 
 
+def a_request_for_progress_is_dropped_while_a_watcher_lags(monkeypatch: Patch) -> None:
+    request = WatchHub.request_progress
+
+    def dropping(hub: WatchHub, state: State, stream: WatchStream) -> None:
+        request(hub, state, stream)
+        stream.owes_progress = False
+
+    monkeypatch.setattr(WatchHub, "request_progress", dropping)
+
+
 def progress_is_marked_before_a_future_start(monkeypatch: Patch) -> None:
     def answering(hub: WatchHub, state: State, stream: WatchStream) -> None:
         watchers = stream.watchers.values()
@@ -237,6 +247,7 @@ MUTANTS: tuple[Callable[[Patch], None], ...] = (
     a_compacted_start_goes_on_with_what_is_left,
     filters_are_inverted,
     a_future_start_is_forgotten,
+    a_request_for_progress_is_dropped_while_a_watcher_lags,
     the_end_of_a_range_is_inside,
     revisions_come_newest_first,
     a_cancelled_watcher_goes_on,
