@@ -10,7 +10,7 @@ It routes inputs to its parts, and tells them of time, leaders and snapshots:
     hub, lessor, membership   watchers, lease deadlines, changes of members
 
 `work` does one bounded slice of background work: watch catch-up first, then long reads and
-postponed requests, then counting, then freeing after a compaction, then deltas of superseded versions.
+postponed requests, then counting, then freeing after a compaction, then deltas of old versions.
 
 INV-APPLY-ONCE: an index is applied once, in order. INV-REPLY-AFTER-COMMIT: a command is answered
 when it is applied, and it is applied when the log has it durably.
@@ -107,7 +107,7 @@ class Node:
             on_facts=self.note_facts,
             on_own=self.membership.decided,
         )
-        self.hand_over = HandOver(self.membership)
+        self.hand_over = HandOver(self.membership, avoids_leading=config.avoids_leading)
         self._timeouts = RequestTimeouts(
             request_ms=config.request_timeout_ms, election_ms=config.election_timeout_ms
         )

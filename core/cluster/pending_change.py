@@ -166,9 +166,12 @@ class MembershipQueue:
 
         The others must form a majority without it, else the next leader needs this disk as well.
         """
-        others = self._other_voters(state)
-        in_sync = [each for each in others if self.contacts.is_in_sync(each)]
+        others, in_sync = self._other_voters(state), self.voters_in_sync(state)
         return self._longest_connected(in_sync) if len(in_sync) > (len(others) + 1) // 2 else 0
+
+    def voters_in_sync(self, state: State) -> list[int]:
+        """Return the other voters that could lead at once, by id."""
+        return sorted(filter(self.contacts.is_in_sync, self._other_voters(state)))
 
     def _other_voters(self, state: State) -> list[int]:
         own = self._config.member_id

@@ -122,7 +122,7 @@ class Group:
 
 
 class Change(NamedTuple):
-    """A change to send to watchers, with the key's version before it (None if compacted or unwanted)."""
+    """A change for watchers, and the key's version before it, if wanted and not compacted."""
 
     version: Version
     previous: Version | None

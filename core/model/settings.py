@@ -39,6 +39,8 @@ class NodeConfig:
     """Whether release 0.1.0 created this data directory."""
     replaces_directories: bool = True
     """Whether, as leader, it replaces lost and outdated data directories without an operator."""
+    avoids_leading: bool = field(default=False, kw_only=True)
+    """Whether, as leader, it hands leadership to another voter as soon as one can take it."""
     limits: tuple[tuple[str, str], ...] = field(default=(), kw_only=True)
     """(prefix, size) of each limit of its flags, as `core.quotas.limits` reads them."""
     compacts_for_room: bool = field(default=False, kw_only=True)

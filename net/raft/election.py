@@ -44,7 +44,7 @@ class ElectionTimer:
     def wait(self, now_ms: int) -> None:
         """Restart the election timer: at least one election timeout, less than two."""
         jitter = int(self.chance.random() * self.timing.election_ms)
-        self.due_ms = now_ms + self.timing.election_ms + 2 + jitter
+        self.due_ms = now_ms + self.timing.election_ms + 2 + jitter + self.timing.campaign_delay_ms
         self.pre_vote_term = 0
 
     def heard(self, now_ms: int) -> None:
@@ -59,7 +59,7 @@ class ElectionTimer:
         """
         self.forget_leader()
         shortly_ms = int((0.1 + 0.4 * self.chance.random()) * self.timing.election_ms)
-        self.due_ms = min(self.due_ms, now_ms + shortly_ms)
+        self.due_ms = min(self.due_ms, now_ms + shortly_ms + self.timing.campaign_delay_ms)
 
     def forget_leader(self) -> None:
         """Forget when a leader was heard, so that this member grants a PreVote."""

@@ -24,6 +24,8 @@ class Timing:
 
     heartbeat_ms: int = 100
     election_ms: int = 1000
+    campaign_delay_ms: int = field(default=0, kw_only=True)
+    """How much later than others this member campaigns. It votes as early as they do."""
 
 
 def _accept_any(_payload: bytes) -> bool:

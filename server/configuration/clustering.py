@@ -88,6 +88,7 @@ class Peering(TypedDict):
     founding_faults: tuple[str, ...]
     strict_reconfig: bool
     replaces_directories: bool
+    avoids_leading: bool
     heartbeat_ms: int
     election_ms: int
     learners_max: int
@@ -118,6 +119,7 @@ def peering(read: Reader, name: str) -> tuple[Peering, tuple[Notice, ...]]:
         founding_faults=founding_faults,
         strict_reconfig=read.truth("strict-reconfig-check"),
         replaces_directories=read.truth("replace-data-directories"),
+        avoids_leading=read.truth("avoid-leading"),
         heartbeat_ms=heartbeat_ms,
         election_ms=election_ms,
         learners_max=read.number("max-learners", least=0, most=100),

@@ -130,6 +130,7 @@ class Config:
     failure_domain: int = 0
     strict_reconfig: bool
     replaces_directories: bool = True
+    avoids_leading: bool = False
     heartbeat_ms: int
     election_ms: int
     learners_max: int

@@ -507,6 +507,14 @@ _CLUSTER: Final = Section(
             "old copy. If false, an operator must run trine rejoin on that member.",
         ),
         Flag(
+            "avoid-leading",
+            "bool",
+            "false",
+            "For a small or distant member: it votes, but campaigns last, and if it is elected it "
+            "hands leadership on as soon as another voter can take it.",
+            is_native=True,
+        ),
+        Flag(
             "snapshot-catchup-entries",
             "number",
             "5000",

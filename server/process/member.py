@@ -254,6 +254,7 @@ def _node_config(config: Config, platform: Platform) -> NodeConfig:
         failure_domain=config.failure_domain,
         is_strict=config.strict_reconfig,
         replaces_directories=config.replaces_directories,
+        avoids_leading=config.avoids_leading,
         learners_max=config.learners_max,
         voters_wanted=VOTERS if config.is_dqlites else 0,
         stand_bys_wanted=STAND_BYS if config.is_dqlites else 0,

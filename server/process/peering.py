@@ -92,7 +92,8 @@ def raft_engine(config: Config, bits: Callable[[int], int]) -> Engine:
     def create(member: int, bounds: LogBounds, journal: Journal) -> Replicator:
         before = Index(journal.first_index - 1)
         entries = journal.read(journal.first_index, journal.last_index)
-        timing = Timing(heartbeat_ms=config.heartbeat_ms, election_ms=config.election_ms)
+        delay_ms = config.election_ms if config.avoids_leading else 0
+        timing = Timing(config.heartbeat_ms, config.election_ms, campaign_delay_ms=delay_ms)
         alone_ms = 0 if journal.last_index > 1 or bounds.applied_index else _call_ms(config)
         return RaftEngine(
             RaftConfig(
