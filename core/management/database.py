@@ -11,7 +11,7 @@ from typing import TypeVar
 from attrs import field, frozen
 
 from core.auth.users import Row as Stored
-from core.management.tables import NAMES, Row, body_of, row_of
+from core.management.tables import NAMES, Row, Setting, body_of, row_of
 
 DATABASE = "k8sd"
 """The name of this database in Canonical Kubernetes, and in `trine sql` and `trine shell`."""
@@ -20,6 +20,8 @@ IN_USE: Stored = (DATABASE, "", b"format 1")
 
 _PREFIX = f"{DATABASE}."
 _OF_ONE_CLUSTER = (f"{_PREFIX}tokens", f"{_PREFIX}trust_store")
+_LASTING = "quota"
+"""Settings whose names begin so are an operator's. The others are notes of running members."""
 
 R = TypeVar("R", bound=Row)
 
@@ -76,3 +78,14 @@ def for_new_cluster(table: Iterable[Stored]) -> list[Stored]:
     Tokens and the trust store are left out: an old copy would undo uses and revocations.
     """
     return [row for row in table if row[0] not in _OF_ONE_CLUSTER]
+
+
+def lasting_rows(management: Management) -> list[Stored]:
+    """Return the settings that snapshots in etcd's format and the archive carry, as stored."""
+    return [stored(row) for row in management.rows(Setting) if row.name.startswith(_LASTING)]
+
+
+def with_lasting(table: Sequence[Stored]) -> list[Stored]:
+    """Return the table `auth` that has these users, roles and `lasting_rows`."""
+    is_used = len(without_management(table)) < len(table)
+    return sorted([*table, IN_USE] if is_used else table)

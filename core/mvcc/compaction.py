@@ -49,6 +49,8 @@ def scrub_step(state: State, revisions: int = SCRUB_SLICE_REVISIONS) -> list[int
     del changes[bisect_right(changes, target, key=_mod) :]
     is_last = len(changes) <= revisions
     del changes[revisions:]
+    if state.tail is not None:
+        state.tail.freeing(changes)
     dead = sorted(state.index.forget_replaced(changes, target))
     if state.subs:
         for number in dead:

@@ -19,6 +19,7 @@ from core.model.records import Version
 from core.mvcc.changelog import ChangeLog
 from core.mvcc.index import KeyIndex
 from core.mvcc.superseded import DeltaCursor
+from core.mvcc.tail import LeaseEvent, Tail
 
 HASH_MASK = (1 << 64) - 1
 CHAIN_FACTOR = 0x100000001B3
@@ -93,6 +94,8 @@ class State:
     """Revision and number of the last change freed, if a slice ended in the compact revision."""
     deltas: DeltaCursor = field(factory=DeltaCursor, init=False, eq=False)
     """The progress of turning superseded versions into deltas. Differs between members."""
+    tail: Tail | None = field(default=None, init=False, eq=False, repr=False)
+    """Set by a member that keeps an archive of changes."""
 
     def state_hash(self) -> int:
         """Return a 64-bit hash of live rows, leases, members, users, history, and compact revision.
@@ -123,6 +126,7 @@ def add_lease(state: State, lease: Lease) -> None:
     state.leases[lease.id] = lease
     state.live_hash = (state.live_hash + lease_hash(lease.id, lease.ttl_s)) & HASH_MASK
     state.resident_bytes += LEASE_COST_BYTES
+    _tell_tail(state, lease.id, lease.ttl_s)
 
 
 def drop_lease(state: State, lease: Lease) -> None:
@@ -130,6 +134,13 @@ def drop_lease(state: State, lease: Lease) -> None:
     del state.leases[lease.id]
     state.live_hash = (state.live_hash - lease_hash(lease.id, lease.ttl_s)) & HASH_MASK
     state.resident_bytes -= LEASE_COST_BYTES
+    _tell_tail(state, lease.id, 0)
+
+
+def _tell_tail(state: State, lease_id: int, ttl_s: int) -> None:
+    if state.tail is not None:
+        event = LeaseEvent(state.applied_index + 1, state.revision, lease_id, ttl_s)
+        state.tail.lease_changed(event)
 
 
 def put_member(state: State, member: Member) -> None:

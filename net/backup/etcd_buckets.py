@@ -7,6 +7,8 @@
     members          id -> names and URLs, as JSON; members_removed: the ids that were removed
     alarm            an alarm -> nothing
     auth             whether users count; authUsers and authRoles: who they are
+    trineSettings    name -> row of a lasting setting, such as a limit. Only if there is one;
+                     etcd and release 0.1 pass over it
 
 A compaction is *scheduled* at once, and *finished* when its rows are freed. etcd frees what is left
 at its next start, and so does Trine.
@@ -21,6 +23,8 @@ from typing import Final, TypeVar, cast
 from google.protobuf.message import DecodeError, Message
 
 from core.auth.users import BrokenAuthError
+from core.management.database import from_stored, lasting_rows, stored, with_lasting
+from core.management.tables import NAMES, Setting, row_of
 from core.model.limits import LEASE_TTL_S_MAX
 from core.model.members import Member, MemberRole, Table, from_rows, rows
 from core.model.operations import ALARM_KIND_MAX
@@ -41,6 +45,7 @@ _REVISION: Final = Struct(">QcQ")
 _TOMBSTONE_BYTES: Final = _REVISION.size + 1
 _CONSISTENT_INDEX, _TERM = b"consistent_index", b"term"
 _SCHEDULED, _FINISHED = b"scheduledCompactRev", b"finishedCompactRev"
+_SETTINGS: Final = b"trineSettings"
 _ID_MAX: Final = (1 << 64) - 1
 _CAUSE_CHARACTERS_MAX: Final = 200
 T = TypeVar("T", bound=Message)
@@ -73,6 +78,8 @@ def write(
     writer.bucket(b"members", sorted(map(_member_pair, members.values())))
     writer.bucket(b"members_removed", sorted((b"%x" % each, b"removed") for each in removed))
     writer.bucket(b"meta", _meta_pairs(facts, members, scrubbed))
+    if settings := lasting_rows(from_stored(facts.auth)):
+        writer.bucket(_SETTINGS, sorted((name.encode(), body) for _, name, body in settings))
     return writer.finish()
 
 
@@ -258,7 +265,7 @@ class Database:
             leases=[(lease, ttl_s, self.index) for lease, ttl_s in sorted(leases.items())],
             alarms=self._alarms(),
             members=self.members(),
-            auth=self._auth(),
+            auth=with_lasting([*self._auth(), *self._settings()]),
             raised_to=self._raised_to,
         )
 
@@ -285,6 +292,13 @@ class Database:
             return etcd_auth.table_of(state, roles, users)
         except (BrokenAuthError, DecodeError, UnicodeDecodeError) as broken:
             raise self._damage("users", broken) from broken
+
+    def _settings(self) -> list[AuthRow]:
+        try:
+            pairs = self.reader.items(_SETTINGS)
+            return [stored(row_of(NAMES[Setting], name.decode(), body)) for name, body in pairs]
+        except ValueError as broken:
+            raise self._damage("settings", broken) from broken
 
     def members(self) -> Table:
         """Return the members as rows of Trine's table."""

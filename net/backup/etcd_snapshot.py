@@ -57,14 +57,20 @@ def save(
             size = etcd_buckets.write(file, facts, rows, scrubbed=scrubbed, sync=sync)
             if inspect is not None:
                 inspect(database)
-        digest = seal.sha256_of(file, size)
-        file.write(size, digest)
-        file.datasync()
+        digest = append_hash(file, size)
     finally:
         file.close()
     files.sync_parent(disk, path)
     size += seal.TRAILER_SIZE
     return seal.Backup(path, size, digest, facts.index, facts.term, facts.revision)
+
+
+def append_hash(file: File, size_bytes: int) -> bytes:
+    """Turn a database of this size into a snapshot, durably; return its SHA-256."""
+    digest = seal.sha256_of(file, size_bytes)
+    file.write(size_bytes, digest)
+    file.datasync()
+    return digest
 
 
 @contextmanager

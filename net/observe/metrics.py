@@ -276,6 +276,12 @@ class Metrics:
     backup_last_success_s: int = attrs.field(default=0, kw_only=True)
     backup_own_success_s: int = attrs.field(default=0, kw_only=True)
     """When this member took its last backup, which the table `backups` may still lack."""
+    archive_interval_s: int = attrs.field(default=0, kw_only=True)
+    archive_from_s: int = attrs.field(default=0, kw_only=True)
+    archive_until_s: int = attrs.field(default=0, kw_only=True)
+    archive_is_writer: int = attrs.field(default=0, kw_only=True)
+    archive_failures_total: int = attrs.field(default=0, kw_only=True)
+    archive_gaps_total: int = attrs.field(default=0, kw_only=True)
     turns_total: int = 0
     turn_us: Histogram = attrs.field(factory=lambda: Histogram(APPLY_US))
     batch_commands: Histogram = attrs.field(factory=lambda: Histogram(doubling(1, 13)))

@@ -7,16 +7,17 @@ import os
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from io import BytesIO
 from pathlib import Path
 from shutil import copyfileobj
-from typing import Final, Protocol
+from typing import BinaryIO, Final, Protocol
 
 from server.backups.catalogue import UNVERIFIED, parse_name
 from server.configuration.atomic_files import sync_directory
 from server.configuration.backups import Location
 
 _PIECE_BYTES: Final = 1 << 20
-_UNFINISHED: Final = ".part"
+UNFINISHED: Final = ".part"
 _ABANDONED_S: Final = 600
 """An unfinished copy that has not grown for this long has lost its process."""
 
@@ -30,6 +31,10 @@ class Destination(Protocol):
 
     def put(self, path: str, name: str) -> None:
         """Store a copy of a local file, completely or not at all."""
+        ...
+
+    def write(self, name: str, content: bytes) -> None:
+        """Store bytes as a file, completely or not at all."""
         ...
 
     def read(self, name: str) -> Iterator[bytes]:
@@ -65,14 +70,21 @@ class Directory:
         return found
 
     def put(self, path: str, name: str) -> None:
+        with open(path, "rb") as source:
+            self._copy(source, name)
+
+    def write(self, name: str, content: bytes) -> None:
+        self._copy(BytesIO(content), name)
+
+    def _copy(self, source: BinaryIO, name: str) -> None:
         if not self._path.exists():
             self._path.mkdir(0o700, parents=True, exist_ok=True)
             sync_directory(str(self._path.parent))
         self._delete_abandoned()
-        unfinished = self._path / f"{name}{_UNFINISHED}"
+        unfinished = self._path / f"{name}{UNFINISHED}"
         try:
             unfinished.touch(0o600)
-            with open(path, "rb") as source, unfinished.open("wb") as copy:
+            with unfinished.open("wb") as copy:
                 copyfileobj(source, copy, _PIECE_BYTES)
                 copy.flush()
                 os.fsync(copy.fileno())
@@ -94,7 +106,7 @@ class Directory:
         (self._path / name).unlink(missing_ok=True)
 
     def _delete_abandoned(self) -> None:
-        for file in self._path.glob(f"*{_UNFINISHED}"):
+        for file in self._path.glob(f"*{UNFINISHED}"):
             is_ours = parse_name(file.stem.removesuffix(UNVERIFIED)) is not None
             if is_ours and time.time() - file.stat().st_mtime > _ABANDONED_S:
                 file.unlink(missing_ok=True)

@@ -10,6 +10,7 @@ import re
 import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
+from io import BytesIO
 from typing import Any, Final
 from urllib.parse import urlsplit
 from xml.etree.ElementTree import ParseError
@@ -24,6 +25,7 @@ from server.configuration.backups import S3_SCHEME, Location
 from server.configuration.text_file import TextFileError, read_text
 
 _PIECE_BYTES: Final = 1 << 20
+_PART_BYTES: Final = 64 << 20
 _TIMEOUT: Final = urllib3.Timeout(connect=10, read=120)
 _REPEATS: Final = 3
 _BACKOFF_S: Final = 0.2
@@ -86,6 +88,17 @@ class Bucket:
                 bucket_name=self._bucket,
                 object_name=self._prefix + name,
                 file_path=path,
+                num_parallel_uploads=1,
+            )
+
+    def write(self, name: str, content: bytes) -> None:
+        with self._errors():
+            self._client.put_object(
+                bucket_name=self._bucket,
+                object_name=self._prefix + name,
+                data=BytesIO(content),
+                length=len(content),
+                part_size=_PART_BYTES,
                 num_parallel_uploads=1,
             )
 

@@ -28,6 +28,9 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
 from net.store.encrypted_disk import keyring_of
 from net.store.errors import StoreDamaged
+from server.archive.archiver import Archiver
+from server.archive.timeline import Timeline
+from server.archive.worker import Threads
 from server.backups.claim import Claim
 from server.backups.errors import reason_of
 from server.backups.schedule import CLOCK_SKEW_S_MAX
@@ -40,11 +43,26 @@ SCRATCH: Final = "backup.tmp"
 LOOK_S: Final = 1.0
 FOLLOWER_LOOKS: Final = 3
 """A follower leaves a due backup to the leader for this many looks."""
+ARCHIVER_LOOKS: Final = 10
+"""Before that, all leave it to the writer of the archive, whose directory may be its own."""
 RETRY_S_MIN: Final = 10
 RETRY_S_MAX: Final = 600
 STORE_LAG_S_MAX: Final = 60.0
 ROWS_KEPT: Final = 100
 _EXIT_S_MAX: Final = 2.0
+
+
+async def back_up(
+    settings: BackupSettings, driver: Driver, tables: Tables, metrics: Metrics, log: Logger
+) -> None:
+    """Take backups, and keep the archive of changes if the settings ask for one."""
+    archiver = None
+    async with trio.open_nursery() as nursery:
+        if settings.changes_ms:
+            worker = Threads(settings.location, lambda: driver.store.path)
+            archiver = Archiver(settings.changes_ms, worker, driver, tables, metrics, log)
+            nursery.start_soon(archiver.run)
+        await Scheduler(settings, driver, tables, metrics, log, archiver=archiver).run()
 
 
 class Scheduler:
@@ -57,7 +75,10 @@ class Scheduler:
         tables: Tables,
         metrics: Metrics,
         log: Logger,
+        *,
+        archiver: Archiver | None = None,
     ) -> None:
+        self._archiver = archiver
         self._settings = settings
         self._driver = driver
         self._tables = tables
@@ -90,6 +111,8 @@ class Scheduler:
             await trio.sleep(LOOK_S)
 
     def _is_due(self) -> bool:
+        if self._archiver is not None and self._archiver.lacks_backup:
+            return True
         rows = filter(None, (*self._tables.applied.rows(Backup), self._unrecorded))
         # A new cluster takes its first backup before its clients have written.
         is_empty = self._driver.node.state.revision == 1
@@ -101,6 +124,11 @@ class Scheduler:
         node, role = self._driver.node, self._driver.engine.role
         if not looks or not role.leader or trio.current_time() < self._retry_at_s:
             return False
+        if self._archiver is not None and self._tables.is_writable:
+            if self._archiver.is_writing:
+                return True
+            if (looks := looks - ARCHIVER_LOOKS) <= 0:
+                return False
         may_claim = self._tables.is_writable and not node.membership.is_learner(node.state)
         return role.is_leader or (may_claim and looks > FOLLOWER_LOOKS)
 
@@ -113,12 +141,13 @@ class Scheduler:
             return
         self._log.info("starting backup", location=self._settings.location.path)
         began_s, store = trio.current_time(), self._driver.store
+        timeline = None if self._archiver is None else self._archiver.timeline
         outcome = Outcome(failure="this member lost contact with a majority of the cluster")
         try:
             async with trio.open_nursery() as nursery:
                 if is_claimed:
                     nursery.start_soon(self._cancel_when_lost, nursery.cancel_scope)
-                outcome = await self._take(taken_s, is_claimed)
+                outcome = await self._take(taken_s, is_claimed, timeline)
                 nursery.cancel_scope.cancel()
         finally:
             await self._delete_scratch()
@@ -132,6 +161,8 @@ class Scheduler:
             self._back_off(outcome.failure)
         else:
             self._note_success(outcome, taken_s, trio.current_time() - began_s)
+            if self._archiver is not None:
+                self._archiver.backed_up(timeline)
 
     async def _catch_up(self) -> bool:
         try:
@@ -144,7 +175,7 @@ class Scheduler:
         await self._claim.keep()
         scope.cancel()
 
-    async def _take(self, taken_s: int, is_claimed: bool) -> Outcome:
+    async def _take(self, taken_s: int, is_claimed: bool, timeline: Timeline | None) -> Outcome:
         driver, settings = self._driver, self._settings
         # Entries without changes are stored with the next change only; the claim is one.
         index = driver.node.state.applied_index if is_claimed else 0
@@ -165,6 +196,7 @@ class Scheduler:
             location=settings.location,
             retention=settings.retention,
             keys=keys_text(keyring_of(driver.store.disk)),
+            timeline="" if timeline is None else timeline.text,
         )
         with trio.move_on_after(settings.timeout_ms / 1000):
             try:

@@ -12,6 +12,7 @@ import os
 import shutil
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -23,9 +24,14 @@ from attrs import asdict, field, frozen
 from net.backup import saving
 from net.disk import Disk, RealDisk, keep_private
 from net.encryption.keys import keyring_from
+from net.store import meta
+from net.store.connection import Database
 from net.store.encrypted_disk import with_keys
 from net.store.errors import StoreDamaged, StoreError
 from net.store.files import wal_path
+from server.archive.catalogue import Base
+from server.archive.storage import open_storage
+from server.archive.timeline import Position, parse_timeline
 from server.backups.catalogue import UNVERIFIED, BackupFile, abandoned, backups_among, expired
 from server.backups.destination import Destination, open_destination
 from server.backups.errors import BackupError, reason_of
@@ -54,6 +60,8 @@ class Order:
     retention: Retention
     keys: str = field(default="", repr=False)
     """The keys of an encrypted store, as in a key file; the first one encrypts the backup."""
+    timeline: str = ""
+    """The text of the timeline of the archive of changes on which the store lies, if any."""
 
 
 @frozen(kw_only=True)
@@ -78,10 +86,12 @@ def take(order: Order) -> Outcome:
         destination = open_destination(order.location)
         _prepare_scratch(order)
         try:
-            backup = _save(order, path, disk)
+            backup, base = _save(order, path, disk)
         except StoreDamaged as fault:
             return Outcome(failure=reason_of(fault), is_store_damaged=True)
         verify(path, backup.content_hash, order.scratch, disk=disk)
+        if base is not None:
+            open_storage(order.location).note(base)
         store_copy(destination, path, backup.name, scratch=order.scratch)
     except (BackupError, StoreError, OSError) as fault:
         return Outcome(failure=reason_of(fault))
@@ -177,12 +187,19 @@ def _prepare_scratch(order: Order) -> None:
         )
 
 
-def _save(order: Order, path: str, disk: Disk) -> BackupFile:
-    hashes: list[str] = []
-    made = saving.save_store(
-        order.store, path, lambda seen: hashes.append(content_hash(seen)), disk=disk
-    )
-    return BackupFile(order.taken_s, made.revision, order.cluster_id, hashes[0], made.size_bytes)
+def _save(order: Order, path: str, disk: Disk) -> tuple[BackupFile, Base | None]:
+    """Save a snapshot; return it, and its place in the archive of changes."""
+    found: list[tuple[int, int, str]] = []
+
+    def inspect(seen: Database) -> None:
+        chain = int.from_bytes(meta.read(seen).chain_hash, "big")
+        found.append((int(time.time() * 1000), chain, content_hash(seen)))
+
+    made = saving.save_store(order.store, path, inspect, disk=disk)
+    ((saved_ms, chain, hashed),) = found
+    backup = BackupFile(order.taken_s, made.revision, order.cluster_id, hashed, made.size_bytes)
+    timeline, position = parse_timeline(order.timeline), Position(made.revision, made.index)
+    return backup, timeline and Base(timeline, position, saved_ms, chain, backup.name)
 
 
 def _end_with_member() -> None:

@@ -58,7 +58,16 @@ def verify(
     for other content than expected, and OSError. On a `disk` with keys the scratch store is
     encrypted.
     """
-    disk = disk or RealDisk()
+    restored_hash = hash_after_restore(path, scratch, begin, disk or RealDisk())
+    if restored_hash != expected_hash:
+        raise BackupError(
+            f"it restores to other data than the member had: hash {restored_hash}, "
+            f"not {expected_hash}"
+        )
+
+
+def hash_after_restore(path: str, scratch: str, begin: Callable[[str], None], disk: Disk) -> str:
+    """Do what `verify` does, and return the hash instead of comparing it."""
     with TemporaryDirectory(dir=scratch) as directory:
         begin("restoring")
         snapshot.restore(
@@ -75,9 +84,4 @@ def verify(
             raise BackupError(f"it restores to an inconsistent store: {findings[0].what}")
         begin("hashing")
         with disk_errors(store), closing(connection.still(store, vfs=vfs_of(disk))) as database:
-            restored_hash = content_hash(database)
-    if restored_hash != expected_hash:
-        raise BackupError(
-            f"it restores to other data than the member had: hash {restored_hash}, "
-            f"not {expected_hash}"
-        )
+            return content_hash(database)

@@ -7,52 +7,52 @@ configuration file of `trine serve`.
 import os
 import sys
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from tempfile import TemporaryDirectory
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 import click
+from attrs import evolve
 from rich.console import Console
 
-from net.disk import Disk
+from net.disk import Disk, RealDisk
 from net.encryption.keys import KeyMissing
 from net.store.errors import StoreError
+from server.archive.catalogue import needless
+from server.archive.reader import Archive, Point
+from server.archive.storage import Storage, open_storage
 from server.backups import verifying
 from server.backups.catalogue import BackupFile, backups_among, expired
-from server.backups.destination import Destination, open_destination
+from server.backups.destination import Destination
 from server.backups.errors import BackupError, reason_of
 from server.backups.succession import predecessors, successions_among
+from server.cli.backup_changes import (
+    fetched_point,
+    stretch_document,
+    stretches_table,
+    verify_changes,
+)
+from server.cli.backup_options import (
+    Command as Command,
+    Flags as Flags,
+    archive_options,
+    flags_of_serve,
+    location_of,
+    settings_of,
+)
 from server.cli.keys import disk_of
 from server.cli.output import json_text, progress, say, table, tell
-from server.configuration.arguments import ConfigFileError, Setting
+from server.cli.times import ms_of, parse_time, time_text
 from server.configuration.atomic_files import sync_directory
-from server.configuration.backups import S3_FLAGS, read_location, read_retention
+from server.configuration.backups import read_retention
 from server.configuration.encryption import KEY_FLAGS, encryption
-from server.configuration.flags import variable
 from server.configuration.memory import size_text
 from server.configuration.parsing import Reader
-from server.configuration.settings import ALL_FLAGS, Settings, gather
-from server.configuration.text_file import read_text
+from server.doctor.wording import counted
 
 LATEST: Final = "latest"
-Flags: TypeAlias = Mapping[str, str | None]
-Command = TypeVar("Command", bound=Callable[..., object])
-
-
-def _flags_of_serve(*more: str) -> Callable[[Command], Command]:
-    """Add the options that name the destination, and more flags of `trine serve`."""
-
-    def add(command: Command) -> Command:
-        for name in reversed(("backup-dir", *more, *S3_FLAGS)):
-            flag = ALL_FLAGS[name]
-            text = f"{flag.help}  [env: {variable(flag)}]"
-            command = click.option(f"--{name}", help=text)(command)
-        text = "Configuration file of a member, for the settings that no flag gives."
-        return click.option("--config-file", help=text)(command)
-
-    return add
 
 
 @click.group()
@@ -61,34 +61,41 @@ def backup() -> None:
 
 
 @backup.command("list")
-@_flags_of_serve()
+@flags_of_serve()
 @click.option(
     "-w", "--write-out", type=click.Choice(["table", "json"]), default="table", show_default=True
 )
-def list_backups(write_out: str, **flags: str | None) -> None:
-    """List the backups, the oldest first."""
-    with _destination("list", _settings(flags)) as destination:
-        found = backups_among(destination.files())
+@click.option("--changes", is_flag=True, help="List only the archive of changes.")
+def list_backups(write_out: str, changes: bool = False, **flags: str | None) -> None:
+    """List the backups, the oldest first, and from when to when their archive can restore."""
+    with _storage("list", settings_of(flags)) as storage:
+        found = backups_among(storage.backups.files())
+        stretches = Archive(storage, RealDisk()).stretches()
     if write_out == "json":
-        click.echo(json_text([_document(each) for each in found]))
+        documents = map(stretch_document, stretches) if changes else map(_document, found)
+        click.echo(json_text(list(documents)))
         return
     rows = [(one.name, _time(one), str(one.revision), size_text(one.size_bytes)) for one in found]
-    click.echo(table(("NAME", "TAKEN", "REVISION", "SIZE"), rows))
+    tables = [] if changes else [table(("NAME", "TAKEN", "REVISION", "SIZE"), rows)]
+    if changes or stretches:
+        tables.append(stretches_table(stretches))
+    click.echo("\n\n".join(tables))
 
 
 @backup.command()
 @click.argument("names", nargs=-1)
-@_flags_of_serve(*KEY_FLAGS)
+@flags_of_serve(*KEY_FLAGS)
 def verify(names: Sequence[str], **flags: str | None) -> None:
     """Restore backups into a scratch store and compare hashes.
 
-    NAMES are names from the list, or "latest"; by default all. It needs twice a backup's size in
-    TMPDIR. The exit code is 1 if a backup fails, or if there is none.
+    NAMES are names from the list, or "latest"; by default all, and the archive of changes. It needs
+    twice a backup's size in TMPDIR. The exit code is 1 if a backup fails, or if there is none.
     """
     has_failed = False
-    read = _settings(flags)
+    read = settings_of(flags)
     disk = disk_of(encryption(read).source)
-    with _destination("verify", read) as destination:
+    with _storage("verify", read) as storage:
+        destination = storage.backups
         for each in _named(destination, names):
             try:
                 with TemporaryDirectory(prefix="trine-verify-") as scratch:
@@ -98,45 +105,71 @@ def verify(names: Sequence[str], **flags: str | None) -> None:
                 say(f"FAILED  {each.name}: {reason_of(fault)}")
             else:
                 click.echo(f"ok      {each.name}: restores to revision {each.revision}")
+        for is_sound, line in () if names else verify_changes(Archive(storage, disk)):
+            has_failed |= not is_sound
+            say(f"{'ok' if is_sound else 'FAILED':8}{line}")
     sys.exit(int(has_failed))
 
 
 @backup.command()
-@click.argument("name")
-@click.argument("path", type=click.Path(dir_okay=False))
-@_flags_of_serve(*KEY_FLAGS)
-def fetch(name: str, path: str, **flags: str | None) -> None:
-    """Verify a backup and copy it to the new file PATH.
+@click.argument("words", nargs=-1, metavar="[NAME] PATH")
+@click.option(
+    "--at",
+    metavar="TIME",
+    help='The state at a time, from the archive of changes: "10m ago", "14:03", '
+    '2026-12-26T14:03:00Z, or "latest".',
+)
+@click.option("--revision", type=click.IntRange(1), help="The state at a revision, likewise.")
+@archive_options
+def fetch(words: Sequence[str], at: str | None, revision: int | None, **flags: str | None) -> None:
+    """Write a backup, or the state at a time or a revision, to the new file PATH, and verify it.
 
     NAME is a name from the list, or "latest". Restore the file with: trine snapshot restore
     """
+    if not words or len(words[:-1]) + (at is not None) + (revision is not None) != 1:
+        raise click.UsageError("give one of NAME, --at and --revision, and then PATH.")
+    *names, path = words
+    if names and flags["timeline"]:
+        raise click.UsageError("--timeline needs --at or --revision.")
     directory = os.path.dirname(path) or "."
     if os.path.lexists(path) or not os.path.isdir(directory):
         raise click.UsageError(f"{path}: name a new file in an existing directory.")
-    read = _settings(flags)
+    read = settings_of(flags)
     disk = disk_of(encryption(read).source)
-    with _destination("fetch", read) as destination:
-        (chosen,) = _named(destination, [name])
-        with TemporaryDirectory(prefix="trine-fetch-", dir=directory) as scratch:
-            os.rename(_verified_copy(destination, chosen, scratch, disk), path)
+    with (
+        _storage("fetch", read) as storage,
+        TemporaryDirectory(prefix="trine-fetch-", dir=directory) as scratch,
+    ):
+        if names:
+            (chosen,) = _named(storage.backups, names)
+            made = _verified_copy(storage.backups, chosen, scratch, disk)
+            what = f"{chosen.name} to {path}, revision {chosen.revision}"
+        else:
+            archive = Archive(storage, disk, timeline_id=flags["timeline"] or "")
+            point = _point(archive, at, revision)
+            made, base = fetched_point(archive, point, scratch)
+            when = time_text(point.time_ms)
+            what = f"{base} with its changes to {path}, revision {point.revision} as of {when}"
+        os.rename(made, path)
         sync_directory(directory)
-    click.echo(f"Fetched {chosen.name} to {path}, revision {chosen.revision}")
+    click.echo(f"Fetched {what}")
 
 
 @backup.command()
-@_flags_of_serve("backup-retention")
+@flags_of_serve("backup-retention")
 @click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
 def prune(dry_run: bool, **flags: str | None) -> None:
-    """Delete the backups that the retention does not keep.
+    """Delete the backups that the retention does not keep, and the changes before the others.
 
     Each cluster's backups count separately, together with those that it continues after a restore.
     Its newest one always stays, and its newest three whatever their age.
     """
-    read = _settings(flags)
+    read = settings_of(flags)
     if read.given("backup-retention") is None:
         read.fault("--backup-retention is missing: say how many backups to keep, or for how long.")
     retention, now_s = read_retention(read), int(time.time())
-    with _destination("prune", read) as destination:
+    with _storage("prune", read) as storage:
+        destination = storage.backups
         found, histories = _histories(destination)
         old = sorted(
             {one for each, earlier in histories.items()
@@ -146,30 +179,40 @@ def prune(dry_run: bool, **flags: str | None) -> None:
             if not dry_run:
                 destination.delete(each.name)
             click.echo(f"{'Would delete' if dry_run else 'Deleted'} {each.name}")
+        listing = storage.listing()
+        kept = [each for each in listing.backups if each not in old]
+        if names := needless(evolve(listing, backups=kept)):
+            for name in () if dry_run else names:
+                storage.delete(name)
+            count = counted(len(names), "file")
+            click.echo(f"{'Would delete' if dry_run else 'Deleted'} {count} of their changes")
     click.echo(f"Keeping {len(found) - len(old)} of {len(found)} backups")
 
 
-def _settings(flags: Flags) -> Reader:
-    """Return the settings. Unlike a member's flags, these override the configuration file."""
-    texts = {name.replace("_", "-"): text for name, text in flags.items() if text is not None}
-    given = {name: Setting(text, f"--{name}={text}") for name, text in texts.items()}
-    try:
-        return Reader(Settings({**gather(given, os.environ, read_text).given, **given}))
-    except ConfigFileError as fault:
-        raise click.UsageError(str(fault)) from fault
-
-
 @contextmanager
-def _destination(command: str, read: Reader) -> Generator[Destination]:
-    """Yield the destination; end the command with a sentence if the block fails."""
-    location = read_location(read)
-    if read.faults:
-        raise click.UsageError("\n".join(read.faults))
+def _storage(command: str, read: Reader) -> Generator[Storage]:
+    """Yield backups and archive; end the command with a sentence if the block fails."""
+    location = location_of(read)
     try:
-        yield open_destination(location)
+        yield open_storage(location)
     except (BackupError, OSError) as fault:
         tell(f"backup {command}", f"{reason_of(fault)}.")
         sys.exit(1)
+
+
+def _point(archive: Archive, at: str | None, revision: int | None) -> Point:
+    """Return the state that --at or --revision names. Raises BackupError and click.UsageError."""
+    if at is None:
+        assert revision is not None, "one of both is given"
+        return archive.point_of(revision)
+    if at.strip().lower() == LATEST:
+        return archive.newest()
+    try:
+        time_ms = ms_of(parse_time(at, datetime.now()))
+    except ValueError as fault:
+        raise click.BadParameter(f"{fault}.", param_hint="'--at'") from fault
+    click.echo(f"Looking for the state at {time_text(time_ms)}")
+    return archive.revision_at(time_ms)
 
 
 def _histories(destination: Destination) -> tuple[list[BackupFile], dict[int, frozenset[int]]]:

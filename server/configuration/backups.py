@@ -6,7 +6,7 @@ import re
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final
 
-from attrs import frozen
+from attrs import field, frozen
 
 from net.observe import duration
 from server.configuration.parsing import Reader
@@ -24,6 +24,7 @@ S3_FLAGS: Final = (
 )
 _BUCKET: Final = re.compile(r"s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/]+)*/?")
 _ENDPOINT: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?/?")
+CHANGES_MS_MIN, CHANGES_MS_MAX = 1_000, 3_600_000
 _DAY_S: Final = 86_400
 
 
@@ -61,13 +62,21 @@ class BackupSettings:
     location: Location
     retention: Retention
     timeout_ms: int
+    changes_ms: int = field(default=0, kw_only=True)
+    """How often the archive of changes gets a segment; 0 for no archive."""
 
 
 def backup_settings(read: Reader) -> BackupSettings | None:
     """Return the settings; None without a schedule. Errors go to `read`."""
     text = read.text("backup-schedule")
+    changes_ms = read.milliseconds("backup-changes", least=0, most=CHANGES_MS_MAX)
+    if 0 < changes_ms < CHANGES_MS_MIN:
+        read.wrong("backup-changes", "give 1s or more, or 0 for no archive")
     if not text:
-        if read.text("backup-dir") and read.given("backup-schedule") is None:
+        # An empty schedule turns off all of this, whatever a packaged file sets.
+        if changes_ms and read.given("backup-schedule") is None:
+            read.wrong("backup-changes", "also give --backup-schedule and --backup-dir")
+        elif read.text("backup-dir") and read.given("backup-schedule") is None:
             read.wrong("backup-dir", 'also give --backup-schedule, such as "0 */6 * * *"')
         return None
     # Imported here, so that a member without backups starts sooner.
@@ -76,7 +85,8 @@ def backup_settings(read: Reader) -> BackupSettings | None:
     location, retention = read_location(read), read_retention(read)
     timeout_ms = read.milliseconds("backup-timeout", least=1, most=1000 * _DAY_S)
     try:
-        return BackupSettings(Schedule.parse(text), location, retention, timeout_ms)
+        schedule = Schedule.parse(text)
+        return BackupSettings(schedule, location, retention, timeout_ms, changes_ms=changes_ms)
     except ValueError as fault:
         read.wrong(
             "backup-schedule",

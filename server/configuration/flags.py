@@ -302,6 +302,14 @@ _BACKUPS: Final = Section(
             is_native=True,
         ),
         Flag(
+            "backup-changes",
+            "duration",
+            "0s",
+            "Store all changes beside the backups this often, such as 10s, so that a restore can "
+            "go to any time; 0 for never.",
+            is_native=True,
+        ),
+        Flag(
             "backup-timeout",
             "duration",
             "1h",

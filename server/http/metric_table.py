@@ -83,6 +83,16 @@ COUNTERS: Final[tuple[Scalar, ...]] = (
     ),
     ("trine_connections_accepted_total", "Client connections accepted.", "connections_total"),
     ("trine_backup_failures_total", "Backups that failed on this member.", "backup_failures_total"),
+    (
+        "trine_archive_failures_total",
+        "Attempts of this member to write the archive of changes that failed.",
+        "archive_failures_total",
+    ),
+    (
+        "trine_archive_gaps_total",
+        "Gaps that this member found in the archive of changes.",
+        "archive_gaps_total",
+    ),
     ("trine_storage_damage_found_total", "Damage found in store or journal.", "damage_found_total"),
     ("trine_storage_verifications_total", "Readings of store and journal.", "verifications_total"),
     ("trine_unread_answers_ended_total", "Answers ended as not read.", "unread_ended_total"),
@@ -119,6 +129,22 @@ GAUGES: Final[tuple[Scalar, ...]] = (
         "Longest time between two scheduled backups; 0 without a schedule.",
         "backup_interval_s",
     ),
+    (
+        "trine_archive_interval_seconds",
+        "Time between two segments of the archive of changes; 0 without an archive.",
+        "archive_interval_s",
+    ),
+    (
+        "trine_archive_restorable_from_timestamp_seconds",
+        "The oldest time that can be restored with no gap after it; 0 for none.",
+        "archive_from_s",
+    ),
+    (
+        "trine_archive_end_timestamp_seconds",
+        "The newest time that the archive of changes has; 0 for none.",
+        "archive_until_s",
+    ),
+    ("trine_archive_is_writer", "1 if this member writes the archive.", "archive_is_writer"),
     (
         "trine_encryption_keys_needed",
         "Keys that journal and store need: 0 if they are plain, more than 1 until a rotation ends.",

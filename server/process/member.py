@@ -267,9 +267,9 @@ async def _back_up(
 ) -> None:
     """Take scheduled backups. A member without a schedule does not import their code."""
     if config.backups is not None:
-        from server.backups.scheduler import Scheduler
+        from server.backups.scheduler import back_up
 
-        await Scheduler(config.backups, opened.driver, services.tables, metrics, log).run()
+        await back_up(config.backups, opened.driver, services.tables, metrics, log)
 
 
 async def _guard_reserve(opened: Opened, where: Directory, platform: Platform, log: Logger) -> None:

@@ -1,0 +1,1 @@
+"""The archive of changes beside the backups: its writer, its reader, and restore to a time."""

@@ -1,0 +1,305 @@
+"""What the holder of the claim does: it finds the archive's end, stores segments, and tidies up.
+
+Rule: a segment is stored, however often that is tried, before the next one is cut. Meanwhile the
+changes wait in the member's history; if a compaction overtakes them, the archive has a gap.
+"""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from secrets import token_hex
+from typing import Final, Protocol, TypeVar
+
+import trio
+
+from net.encryption.keys import Keyring
+from net.observe.metrics import Metrics
+from net.observe.telemetry import Logger
+from server.archive import catalogue
+from server.archive.catalogue import ChangesFile, Listing, stretches_of
+from server.archive.recording import SLICE_CHANGES, Content, Cutter, OvertakenError, Proof, Recorder
+from server.archive.segment import encode
+from server.archive.status import Status
+from server.archive.storage import TOKEN_BYTES, DamagedFileError, Storage
+from server.archive.timeline import Cut, Timeline
+from server.archive.worker import Worker
+from server.backups.errors import BackupError, reason_of
+
+GATHER_S_MIN, GATHER_S_MAX = 0.02, 1.0
+"""Changes are gathered before they become deltas, which cost ten times as much to read."""
+RETRY_S_MIN, RETRY_S_MAX = 1.0, 10.0
+GIVE_UP_S: Final = 120.0
+"""After failures for this long the claim goes to another member, whose destination may work."""
+TIDY_S: Final = 300.0
+T = TypeVar("T")
+
+
+class Host(Protocol):
+    """What a writer needs of its member."""
+
+    def origin(self) -> tuple[int, int]:
+        """Return its cluster id and lineage."""
+        ...
+
+    def recorder(self) -> Recorder:
+        """Return the recorder of the state in use: the leader's snapshot replaces the state."""
+        ...
+
+    def status(self) -> Status | None:
+        """Return what the last writer told."""
+        ...
+
+    def keyring(self) -> Keyring | None:
+        """Return its keys."""
+        ...
+
+    def now_ms(self) -> int:
+        """Return the time since 1970."""
+        ...
+
+    async def catch_up(self) -> None:
+        """Wait until it has applied all that is committed."""
+        ...
+
+    async def publish(self, timeline: Timeline, end: Cut, restorable_from_ms: int) -> None:
+        """Tell all members where the archive ends."""
+        ...
+
+
+class _GiveUpError(Exception):
+    """This member cannot go on writing."""
+
+
+class Writer:
+    """One member's turn as the writer."""
+
+    def __init__(
+        self,
+        interval_ms: int,
+        host: Host,
+        worker: Worker,
+        metrics: Metrics,
+        log: Logger,
+    ) -> None:
+        self._origin = host.origin()
+        self._interval_s = interval_ms / 1000
+        self._host = host
+        self._worker = worker
+        self._metrics = metrics
+        self._log = log
+        self._recorder = host.recorder()
+        self._stored: tuple[Timeline, Cut] | None = None
+        """The end of the last segment that this writer stored."""
+        self._restorable_from_ms = 0
+        self._backup_count = 0
+        self.lacks_backup = False
+        self._damaged: set[ChangesFile] = set()
+        self._is_full, self._is_untidy = trio.Event(), trio.Event()
+
+    @property
+    def stored_timeline(self) -> Timeline | None:
+        """The timeline of the last segment that it stored."""
+        return None if self._stored is None else self._stored[0]
+
+    def backed_up(self, timeline: Timeline | None) -> None:
+        """Note a new backup in this member's destination."""
+        if timeline == self.stored_timeline:
+            self.lacks_backup = False
+        self._backup_count += 1
+        self._is_untidy.set()
+
+    async def run(self) -> None:
+        """Write; return if the destination keeps failing, or a snapshot replaces the state."""
+        try:
+            cutter = await self._resume()
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._keep_tidy)
+                while True:
+                    await self._write(cutter)
+                    cutter = self._begin(is_gap=True)
+        except* _GiveUpError:
+            pass
+
+    # Where to begin.
+
+    async def _resume(self) -> Cutter:
+        stored = await self._insist(partial(self._worker.run, self._newest_end))
+        await self._host.catch_up()
+        known = self._host.status()
+        # With a directory for each member, the end that the last writer told is in another one.
+        ends = [*filter(None, [stored]), *([] if known is None else [(known.timeline, known.end)])]
+        for timeline, end in sorted(ends, key=lambda each: not known or each[0] != known.timeline):
+            if await self._continues(end):
+                self._log.info("this member continues the archive of changes",
+                               timeline=timeline.id, revision=end.revision)  # fmt: skip
+                if known is not None and known.timeline == timeline:
+                    self._restorable_from_ms = known.restorable_from_ms
+                return Cutter(self._recorder, timeline, end)
+        return self._begin(is_gap=bool(ends))
+
+    def _newest_end(self, storage: Storage) -> tuple[Timeline, Cut] | None:
+        """Return the end of the last readable file of this lineage. It runs in a thread."""
+        files = [each for each in storage.listing().files if each.timeline[:2] == self._origin]
+        while stretches := stretches_of(files, ()):
+            file = max(stretches[-1].files, key=lambda each: (each.end, each.to_ms))
+            try:
+                ends = [each.header.end for each in storage.segments(file)]
+            except DamagedFileError:
+                files.remove(file)
+                self._damaged = self._damaged | {file}
+            else:
+                return file.timeline, max(ends, key=lambda each: (each.revision, each.mark))
+        return None
+
+    async def _continues(self, end: Cut) -> bool:
+        self._recorder.tail.archived(end.revision, 0)
+        proof = Proof(self._recorder, end)
+        while (answer := proof.step()) is None:
+            await trio.lowlevel.checkpoint()
+        return answer
+
+    def _begin(self, *, is_gap: bool) -> Cutter:
+        recorder = self._own_recorder()
+        state, mark = recorder.state, recorder.mark(self._host.now_ms())
+        recorder.archived(state.revision, state.applied_index)
+        timeline = Timeline(*self._origin, int(token_hex(TOKEN_BYTES), 16))
+        self._stored, self._restorable_from_ms, self.lacks_backup = None, 0, False
+        if is_gap:
+            self._metrics.archive_gaps_total += 1
+            self._log.error("the archive of changes has a gap: this member lacks the changes after "
+                            "its end; it goes on with a new timeline and a new backup",
+                            timeline=timeline.id, revision=state.revision)  # fmt: skip
+        else:
+            self._log.info("this member begins an archive of changes", timeline=timeline.id,
+                           revision=state.revision)  # fmt: skip
+        return Cutter(recorder, timeline, Cut(state.revision, state.chain_hash, mark))
+
+    # Segments.
+
+    async def _write(self, cutter: Cutter) -> None:
+        """Store segments; return at a gap."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._keep_gathering, cutter)
+                while True:
+                    due_s = trio.current_time() + self._interval_s
+                    await self._gather(cutter)
+                    self._is_full = trio.Event()
+                    self._own_recorder().mark(now_ms := self._host.now_ms())
+                    is_behind = cutter.is_full
+                    await self._store(cutter.cut(now_ms))
+                    with trio.move_on_at(trio.current_time() if is_behind else due_s):
+                        await self._is_full.wait()
+        except* OvertakenError:
+            pass
+
+    async def _keep_gathering(self, cutter: Cutter) -> None:
+        pause_s = GATHER_S_MAX
+        while True:
+            await trio.sleep(pause_s)
+            count = await self._gather(cutter)
+            if cutter.is_full:
+                self._is_full.set()
+            pause_s *= min(SLICE_CHANGES / max(count, 1), 2)
+            pause_s = min(max(pause_s, GATHER_S_MIN), GATHER_S_MAX)
+
+    async def _gather(self, cutter: Cutter) -> int:
+        """Gather until the segment may be cut, with no pause after that; return the count."""
+        total = 0
+        while count := cutter.gather():
+            total += count
+            if count == SLICE_CHANGES:
+                await trio.lowlevel.checkpoint()
+        return total
+
+    async def _store(self, content: Content) -> None:
+        header, keyring = content.header, self._host.keyring()
+        end = header.end
+
+        def store(token: str, storage: Storage) -> None:
+            encoded = encode(*content, keyring)
+            storage.store(catalogue.file_of(header, token, len(encoded)), encoded)
+
+        await self._insist(lambda: self._worker.add(partial(store, token_hex(TOKEN_BYTES))))
+        if self._stored is None:
+            self._is_untidy.set()
+        self._stored = header.timeline, end
+        self._recorder.archived(*end.position)
+        await self._host.publish(header.timeline, end, self._restorable_from_ms)
+
+    async def _insist(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Repeat work until it succeeds. Raises _GiveUpError."""
+        pause_s, give_up_s = RETRY_S_MIN, trio.current_time() + GIVE_UP_S
+        while True:
+            try:
+                return await work()
+            except (BackupError, OSError) as fault:
+                self._metrics.archive_failures_total += 1
+                if pause_s == RETRY_S_MIN:
+                    self._log.error("cannot write the archive of changes; trying again",
+                                    reason=reason_of(fault))  # fmt: skip
+            if trio.current_time() >= give_up_s:
+                raise _GiveUpError
+            await trio.sleep(pause_s)
+            pause_s = min(2 * pause_s, RETRY_S_MAX)
+
+    def _own_recorder(self) -> Recorder:
+        if self._host.recorder() is not self._recorder:
+            raise _GiveUpError
+        return self._recorder
+
+    # Merging and pruning.
+
+    async def _keep_tidy(self) -> None:
+        pause_s = TIDY_S
+        while True:
+            with trio.move_on_after(pause_s):
+                await self._is_untidy.wait()
+            self._is_untidy, pause_s = trio.Event(), TIDY_S
+            try:
+                await self._tidy()
+            except DamagedFileError as fault:
+                self._damaged = self._damaged | {fault.file}
+                self._log.error("a file of the archive is damaged", reason=str(fault))
+                self._is_untidy.set()
+            except (BackupError, OSError) as fault:
+                self._log.warn("cannot merge or delete old files of the archive; trying again "
+                               "later", reason=reason_of(fault))  # fmt: skip
+                if not self._restorable_from_ms and not self.lacks_backup:
+                    pause_s = RETRY_S_MAX
+
+    async def _tidy(self) -> None:
+        stored, backup_count = self._stored, self._backup_count
+        listing = await self._worker.run(Storage.listing)
+        if stored and (stored[0], backup_count) == (self.stored_timeline, self._backup_count):
+            self._judge(listing, *stored)
+        needless = catalogue.needless(listing)
+        for name in needless:
+            await self._worker.run(partial(Storage.delete, name=name))
+        gone = set(needless)
+        files = (e for e in listing.files if e.name not in gone and e not in self._damaged)
+        for group in catalogue.merges(files):
+            token = token_hex(TOKEN_BYTES)
+            await self._worker.add(partial(Storage.merge, group=group, token=token))
+
+    def _judge(self, listing: Listing, timeline: Timeline, end: Cut) -> None:
+        """Find out from when on the destination is whole up to a stored segment."""
+        files = (each for each in listing.files if each not in self._damaged)
+        starts = [
+            each.start
+            for each in stretches_of(files, ())
+            if each.timeline == timeline and each.end.reaches(end.position)
+        ]
+        if not starts:  # That segment itself is gone: the next one shows what is left.
+            self._stored = None
+            return
+        # A backup may be ahead of the last segment.
+        saved_ms = [
+            each.saved_ms
+            for each in listing.bases
+            if each.timeline == timeline and any(map(each.position.reaches, starts))
+        ]
+        if self._restorable_from_ms and not saved_ms:
+            self._metrics.archive_gaps_total += 1
+            self._log.error("no backup in this member's destination leads to the end of the "
+                            "archive of changes; taking a new one")  # fmt: skip
+        self._restorable_from_ms, self.lacks_backup = min(saved_ms, default=0), not saved_ms
