@@ -6,7 +6,7 @@ It routes inputs to its parts, and tells them of time, leaders and snapshots:
     proposals   who waits for which proposal
     applier     applies the log, and answers
     queries     holds reads until they are linearizable, and answers or forwards them
-    quotas, room   counts and limits by prefix; compaction for room, and the end of NOSPACE
+    quotas, room   counts and limits by prefix; compaction for room, the end of NOSPACE
     hub, lessor, membership   watchers, lease deadlines, changes of members
 
 `work` does one bounded slice of background work: watch catch-up first, then long reads and

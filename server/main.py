@@ -49,6 +49,7 @@ _COMMANDS: Final = {
     "status": ("server.cli.status", "Show the status of members, like etcdctl endpoint status."),
     "doctor": ("server.cli.doctor", "Say whether a cluster is well, and what to do if not."),
     "compact": ("server.cli.compact", "Free old versions of keys."),
+    "quota": ("server.cli.quota", "Set, list and remove limits on prefixes and resources."),
     "monitoring": ("server.cli.monitoring", "Print alert rules, or a Grafana dashboard."),
     "member": ("server.cli.members", "List, add, remove, update and promote members."),
     "token": ("server.cli.join_tokens", "Create, list and revoke the tokens that members join by."),

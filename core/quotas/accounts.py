@@ -72,7 +72,7 @@ class Account:
     def set_limit(self, limit: Limit | None) -> None:
         """Replace the limit."""
         self.limit_bytes = UNLIMITED_BYTES if limit is None else limit.size_bytes
-        self.limit = None if self.limit_bytes == UNLIMITED_BYTES else limit
+        self.limit = None if limit is None or limit.is_unlimited else limit
 
     def count(self) -> Count:
         """Return the sum of its cells."""

@@ -23,7 +23,7 @@ UNLIMITED_BYTES = 1 << 62
 _EACH_RESOURCE_ROW = "quota.each-resource"
 _PREFIX_ROW = "quota.prefix:"
 _SIZE_CHARACTERS_MAX = 32
-_UNIT_BYTES = {"": 1, "b": 1} | {
+_UNIT_BYTES: dict[str, int] = {"": 1, "b": 1} | {
     letter + suffix: base**power
     for power, letter in enumerate("kmgt", 1)
     for suffix, base in (("", 1000), ("b", 1000), ("i", 1024), ("ib", 1024))
@@ -38,6 +38,11 @@ class Limit(NamedTuple):
     """As the operator wrote it."""
     size_bytes: int
     is_replicated: bool
+
+    @property
+    def is_unlimited(self) -> bool:
+        """Whether it only overrides another limit."""
+        return self.size == UNLIMITED
 
 
 class Limits(NamedTuple):

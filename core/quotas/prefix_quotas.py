@@ -32,6 +32,10 @@ class PrefixQuotas:
         self.judges_from_bytes = 0
         """While the state's `resident_bytes` are below this, no limit refuses anything."""
         self.limits: Limits = limits_in_force(config, state.management)
+        self.refusals = 0
+        """Writes that this member has refused for a limit."""
+        self.refused_prefix = ""
+        """That of the last one."""
         self._state = state
         self._config = config
         self._management = state.management
@@ -69,7 +73,10 @@ class PrefixQuotas:
         if (account := self.refusing(command)) is None:
             return None
         account.refused += 1
-        prefix = account.prefix.decode()
+        self.refusals += 1
+        # A resource's prefix begins with what any client may have written.
+        text = account.prefix.decode(errors="backslashreplace")
+        prefix = self.refused_prefix = text if text.isprintable() else ascii(text)[1:-1]
         return Failure(
             RESOURCE_EXHAUSTED,
             f"trine: {prefix} has reached its limit of {size_text(account.limit_bytes)}: delete "

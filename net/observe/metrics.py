@@ -17,7 +17,16 @@ from typing import TYPE_CHECKING, Final, Literal
 
 import attrs
 
-from net.pb import auth_pb2, doctor_pb2, election_pb2, health_pb2, history_pb2, lock_pb2, rpc_pb2
+from net.pb import (
+    auth_pb2,
+    doctor_pb2,
+    election_pb2,
+    health_pb2,
+    history_pb2,
+    lock_pb2,
+    quota_pb2,
+    rpc_pb2,
+)
 from net.pb.rpcs import RPCS
 
 if TYPE_CHECKING:
@@ -364,7 +373,8 @@ def rpc_table(*, has_handling: bool) -> dict[str, RpcMetrics]:
     error would miss that error.
     """
     table: dict[str, RpcMetrics] = {}
-    for file in (rpc_pb2, auth_pb2, lock_pb2, election_pb2, health_pb2, doctor_pb2, history_pb2):
+    own = doctor_pb2, history_pb2, quota_pb2
+    for file in (rpc_pb2, auth_pb2, lock_pb2, election_pb2, health_pb2, *own):
         for service, method in _methods(file.DESCRIPTOR):
             kind = _kind(client=method.client_streaming, server=method.server_streaming)
             row = RpcMetrics(service=service.full_name, method=method.name, kind=kind)

@@ -30,6 +30,7 @@ from server.configuration.ignored_flags import IN_EFFECT, REFUSED
 from server.configuration.logs import LogSettings, read_log_settings
 from server.configuration.numbers import whole
 from server.configuration.parsing import Reader, value_of
+from server.configuration.quotas import Quotas, quotas
 from server.configuration.settings import Notice, Settings, flag_of
 from server.configuration.transport import cipher_notices, client_tls
 from server.configuration.urls import UrlError, is_everywhere, listening
@@ -139,6 +140,7 @@ class Config:
     has_library_decide: bool
     """Whether pysyncobj implements Raft, instead of Trine's own engine."""
     quota_bytes: int
+    quotas: Quotas = attrs.field(factory=Quotas)
     txn_ops_max: int
     request_bytes_max: int
     streams_max: int
@@ -202,11 +204,10 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         client_tls=client_tls(read, everywhere),
         **clustering,
         quota_bytes=read.number("quota-backend-bytes", least=-_INT64_MOST, most=_INT64_MOST),
+        quotas=quotas(read),
         wants_native=read.text("wire") == "native",
         txn_ops_max=read.number("max-txn-ops", least=1, most=TXN_OPS_MOST),
-        request_bytes_max=read.number(
-            "max-request-bytes", least=REQUEST_BYTES_LEAST, most=REQUEST_BYTES_MOST
-        ),
+        request_bytes_max=_request_bytes_max(read),
         streams_max=read.number("max-concurrent-streams", least=1, most=(1 << 32) - 1),
         keepalive_min_ms=read.milliseconds("grpc-keepalive-min-time", least=0, most=DAY_MS),
         keepalive_interval_ms=read.milliseconds("grpc-keepalive-interval", least=0, most=DAY_MS),
@@ -361,6 +362,10 @@ def _advertised(read: Reader, listen: Sequence[ListenUrl], host: str) -> tuple[s
         str(attrs.evolve(endpoint, host=host) if is_everywhere(endpoint) else endpoint)
         for endpoint in listen
     )
+
+
+def _request_bytes_max(read: Reader) -> int:
+    return read.number("max-request-bytes", least=REQUEST_BYTES_LEAST, most=REQUEST_BYTES_MOST)
 
 
 def _storage_watch(read: Reader) -> StorageWatch | None:

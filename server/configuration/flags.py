@@ -206,6 +206,36 @@ _LIMITS: Final = Section(
             "that does not fit is refused at start.",
         ),
         Flag(
+            "quota-prefix",
+            "list",
+            "",
+            "Limits on the keys below prefixes, each as PREFIX=SIZE, with a size such as 500MiB or "
+            "a share of the quota such as 40%. At a limit, new keys below that prefix are refused, "
+            "and all else goes on. A limit from trine quota set overrides one given here.",
+            is_native=True,
+        ),
+        Flag(
+            "quota-each-resource",
+            "text",
+            "",
+            "Such a limit on each resource of Kubernetes, except leases, nodes and namespaces.",
+            is_native=True,
+        ),
+        Flag(
+            "quota-auto-compaction",
+            "bool",
+            "false",
+            "Compact before old versions fill the quota, and keep as much history as fits.",
+            is_native=True,
+        ),
+        Flag(
+            "quota-auto-disarm",
+            "bool",
+            "false",
+            "End this member's alarm NOSPACE once 5% of the quota are free and its disk has space.",
+            is_native=True,
+        ),
+        Flag(
             "wire",
             "text",
             "native",

@@ -259,6 +259,9 @@ def _node_config(config: Config, platform: Platform) -> NodeConfig:
         voters_wanted=VOTERS if config.is_dqlites else 0,
         stand_bys_wanted=STAND_BYS if config.is_dqlites else 0,
         token_ttl_s=config.authentication.token_ttl_s,
+        limits=config.quotas.limits,
+        compacts_for_room=config.quotas.compacts_for_room,
+        disarms_nospace=config.quotas.disarms_nospace,
     )
 
 
@@ -281,7 +284,7 @@ async def _guard_reserve(opened: Opened, where: Directory, platform: Platform, l
         may_resume = driver.space.is_full and (is_complete or not driver.space.is_reserve_gone)
         if may_resume and await platform.in_thread(partial(has_room, where)):
             driver.space.freed()
-            if driver.node.refuses_puts:
+            if driver.node.refuses_puts and not driver.node.config.disarms_nospace:
                 log.info("the disk has free space again; to accept writes, clear the alarm: "
                          "etcdctl alarm disarm")  # fmt: skip
             else:

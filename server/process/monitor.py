@@ -24,20 +24,24 @@ from server.configuration.memory import memory_use
 from server.doctor.history import SAMPLE_S
 from server.doctor.vitals import Instruments
 from server.http.endpoint import HttpEndpoint
+from server.management.tables import Tables
 from server.process.blocked_threads import BlockedThreads
 from server.process.huge_pages import HugePages
 from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
 from server.process.peering import LogRoster, first_contacts
+from server.process.quota_log import QuotaLog
 from server.process.recover import Directory, Opened, restored_for
 from server.process.timekeeper import CONFIRM_MS, Timekeeper
 
 if TYPE_CHECKING:
     from server.doctor.service import DoctorService
     from server.history.service import HistoryService
+    from server.management.quota_service import QuotaService
 
 _UPGRADE_LOG_MS = 60_000
 _OF_HISTORY = ("Times", "LogUndo")
+_OF_QUOTA = ("ListLimits", "SetLimit", "RemoveLimit")
 
 
 class MemberMonitor:
@@ -63,6 +67,7 @@ class MemberMonitor:
         self._log = log
         self._memory = LowMemory(log)
         self._pages = HugePages(log)
+        self._quota_log = QuotaLog(opened.driver.node, log)
         watch = config.storage_watch
         self._storage = None
         if watch is not None:
@@ -82,6 +87,7 @@ class MemberMonitor:
     def tick(self) -> None:
         """Do what is due. Call it once a second."""
         self._ticks += 1
+        self._quota_log.tick()
         self._timekeeper.tick()
         is_sample_due = not self._ticks % SAMPLE_S
         if is_sample_due:
@@ -160,6 +166,17 @@ class MemberMonitor:
             path = os.path.abspath(path)
         return HistoryService(self._timekeeper, path, self._log)
 
+    @cached_property
+    def quota(self) -> QuotaService:
+        """What answers `trine quota`; its code is loaded at the first use."""
+        from server.management.quota_service import QuotaService
+
+        node, port = self._opened.driver.node, self._endpoint.port
+        tables = Tables(node, port.give, port.wake)
+        return QuotaService(
+            node, tables, self._nursery, self._log, wake=port.wake, boundary=port.boundary
+        )
+
 
 class MonitorRequests:
     """Passes requests to the monitor, which a platform starts once the member runs, or never."""
@@ -184,10 +201,12 @@ class MonitorRequests:
         return None if self._monitor is None else self._monitor.doctor.answer(request)
 
     def examine(self, asked: DoctorRequest) -> None:
-        """Answer a call of the services Doctor and History."""
+        """Answer a call of the services Doctor, History and Quota."""
         if self._monitor is None:
             asked.call.fail(Failure(UNIMPLEMENTED, f"unknown method {asked.method}"))
         elif asked.method in _OF_HISTORY:
             self._monitor.history.answer(asked)
+        elif asked.method in _OF_QUOTA:
+            self._monitor.quota.begin(asked)
         else:
             self._monitor.doctor.begin(asked)

@@ -141,7 +141,7 @@ class QuotasFuzzer(CoreFuzzer):
         effects = effects or self.rest()  # A costly write may wait for its turn.
         answer = answers_in(effects).get("client")
         prefix = refused_prefix(answer.text) if isinstance(answer, Failure) else None
-        if prefix not in (due or {None}):
+        if prefix not in due and (due or prefix is not None):
             broken("INV-PREFIX-LIMIT", f"answers {answer}, while these limits refuse: {due}")
         same("proposals", [each.command for each in only(Propose, effects)], [command][bool(due) :])
         for proposal in only(Propose, effects):
