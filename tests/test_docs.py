@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 import pytest
 
+from server.cli.serve import DRY_FLAGS
 from server.configuration.settings import ALL_FLAGS
 from server.main import cli
 from tests.support.sources import CHECKOUT, FLOORS, sources
@@ -124,6 +125,7 @@ def test_documents_call_commands_and_flags_that_exist() -> None:
         words = place[1].partition("trine ")[2].split()
         assert words[0] in known, place
         if words[0] == "serve":
+            words = [word for word in words if word not in DRY_FLAGS]
             given = [word.lstrip("-").split("=")[0] for word in words if word.startswith("-")]
             assert not [flag for flag in given if flag not in ALL_FLAGS], place
 

@@ -99,6 +99,7 @@ def restore(
     disk: Disk | None = None,
     vfs: str | None = None,
     raised: Callable[[int], int] | None = None,
+    seen: Callable[[Sequence[ChangeRow]], None] = lambda _rows: None,
 ) -> Meta:
     """Write a data directory of a new cluster whose store is generation 1; return its facts.
 
@@ -107,6 +108,7 @@ def restore(
     (`net.event_loop.founding.to_pack`); without them the first start takes them from its flags.
     `raised` maps the source's revision to the new one, in place of `bump_revision`; members for
     which it gives different revisions have different lineages, and so do not form a cluster.
+    `seen` gets each chunk of rows.
     Raises StoreError for a directory that is not empty, a source that is not whole, or a bumped
     revision without `mark_compacted`, since clients would see revisions without changes.
     """
@@ -128,7 +130,7 @@ def restore(
                 made = attrs.evolve(made, notes={**made.notes, **lineage})
             return _bumped(made, bump, mark_compacted)
 
-        return write_store(opened, disk, directory, facts, vfs=vfs)
+        return write_store(opened, disk, directory, facts, seen=seen, vfs=vfs)
 
 
 def write_store(

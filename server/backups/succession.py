@@ -34,6 +34,8 @@ class Origin:
     revision: int
     size_bytes: int
     sha256: str
+    predecessor: int = 0
+    """After `trine recover`, which reads no file: the old id."""
 
 
 @frozen
@@ -56,6 +58,16 @@ def record_origin(directory: str, path: str, revision: int, now_s: int) -> None:
     with open(path, "rb") as file:
         sha256 = hashlib.file_digest(file, "sha256").hexdigest()
         origin = Origin(restored_s=now_s, revision=revision, size_bytes=file.tell(), sha256=sha256)
+    _write(directory, origin)
+
+
+def record_predecessor(directory: str, cluster_id: int, revision: int, now_s: int) -> None:
+    """Name the cluster that a recovered data directory belonged to."""
+    fields = {"restored_s": now_s, "revision": revision, "predecessor": cluster_id}
+    _write(directory, Origin(size_bytes=0, sha256="", **fields))
+
+
+def _write(directory: str, origin: Origin) -> None:
     replace_file(directory, FILE, f"{json.dumps({'format': 1, **asdict(origin)})}\n")
 
 
@@ -66,6 +78,7 @@ def read_origin(directory: str) -> Origin | None:
         with open(path, "rb") as file:
             fields = json.load(file)
         numbers = {each: int(fields[each]) for each in ("restored_s", "revision", "size_bytes")}
+        numbers["predecessor"] = int(fields.get("predecessor", 0)) % (1 << 64)
         return Origin(sha256=str(fields["sha256"]), **numbers)
     except FileNotFoundError:
         return None
@@ -87,6 +100,8 @@ def find_succession(
     destination: Destination, backups: Sequence[BackupFile], origin: Origin, cluster_id: int
 ) -> Succession | None:
     """Return which other cluster's backup has the bytes that this cluster was restored from."""
+    if any(each.cluster_id == origin.predecessor != cluster_id for each in backups):
+        return Succession(origin.restored_s, cluster_id, origin.predecessor)
     for each in backups:
         is_like = (each.revision, each.size_bytes) == (origin.revision, origin.size_bytes)
         if is_like and each.cluster_id != cluster_id:

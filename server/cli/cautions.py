@@ -1,4 +1,4 @@
-"""Tells what a restore cannot take from the data of another program."""
+"""Tells what a restore leaves behind of its source, and whether the data needs a larger quota."""
 
 import os.path
 from collections.abc import Iterator
@@ -8,7 +8,12 @@ from net.backup.etcd_source import LOG, EtcdDirectory
 from net.backup.etcd_v2 import may_have_v2_keys
 from net.backup.opening import Kind, kind_of
 from net.disk import Disk, RealDisk
+from net.store.batch import Meta
+from server.configuration.config import QUOTA_DEFAULT_BYTES
 from server.configuration.data_directories import has_etcd_database, owner_of
+from server.configuration.memory import memory_limit, quota_most_bytes
+from server.replacement.account import Account
+from server.replacement.checks import lack_of_room
 
 
 def left_behind(path: str, disk: Disk) -> Iterator[str]:
@@ -21,6 +26,14 @@ def left_behind(path: str, disk: Disk) -> Iterator[str]:
             "A backup of microk8s dbctl has no revisions and no leases: restart kube-apiserver and "
             "controllers. Keys that had a lease, such as events, no longer expire."
         )
+
+
+def above_default_quota(account: Account, facts: Meta) -> str:
+    """Return a sentence if a store needs more than the default quota of this machine; else ""."""
+    limit = memory_limit()
+    most = QUOTA_DEFAULT_BYTES if limit is None else quota_most_bytes(limit.bytes)
+    lack = lack_of_room(account.charge(facts.compact_revision), min(most, QUOTA_DEFAULT_BYTES))
+    return "" if lack is None else f"By default {lack.text}."
 
 
 def _in_etcds_directory(path: str) -> Iterator[str]:

@@ -39,6 +39,7 @@ from server.process.disaster_recovery import (
     is_interrupted,
     rebuild,
 )
+from server.process.neighbours import bar_etcd
 from server.process.raising import Raised, Raising, read_note, write_note
 from server.process.recover import RefusedToStartError
 
@@ -118,6 +119,7 @@ def _recover(
         if not is_meant:
             _fail("a recovery of this directory was interrupted: give --yes to finish it.")
         click.echo(f"Finished. The old files are in {finish(places)}")
+        _tell_if_unbarred(places)
         return
     held = holding(places)
     own = _member(held, peer_urls)
@@ -148,6 +150,12 @@ def _recover(
         "directories. If their flags still say --initial-cluster-state=new, they form a second\n"
         "cluster, without data."
     )
+    _tell_if_unbarred(places)
+
+
+def _tell_if_unbarred(places: Places) -> None:
+    if problem := bar_etcd(places.data):
+        tell("recover", problem)
 
 
 def _is_default(option: str) -> bool:

@@ -48,6 +48,7 @@ _METAVARS: Final = {
     "level": "LEVEL",
 }
 _HELP_FLAGS: Final = ("-h", "-help", "--help")
+DRY_FLAGS: Final = ("-dry-run", "--dry-run")
 _VERSION_FLAGS: Final = ("-version", "--version")
 
 
@@ -61,6 +62,9 @@ class GoCommand(click.Command):
         if any(arg in _VERSION_FLAGS for arg in args):
             click.echo(f"trine {TRINE_BUILD} (etcd API {ETCD_VERSION})")
             ctx.exit(0)
+        # No setting of a member: it has no variable, and no key in a configuration file.
+        ctx.params["is_dry"] = any(arg in DRY_FLAGS for arg in args)
+        args = [arg for arg in args if arg not in DRY_FLAGS]
         try:
             ctx.params["arguments"] = read_arguments(args, ALL_FLAGS)
         except ArgumentError as fault:
@@ -85,15 +89,22 @@ class GoCommand(click.Command):
     "boolean flag without a value means true. A flag overrides its environment variable; a "
     "configuration file replaces both.",
 )
-def serve(arguments: dict[str, Setting]) -> None:
+def serve(arguments: dict[str, Setting], *, is_dry: bool = False) -> None:
     """Run a member until SIGTERM, SIGINT, SIGQUIT or SIGPWR.
 
     Flags have etcd's names, defaults and environment variables. Flags of etcd and k8s-dqlite that
     have no effect in Trine are accepted, and logged at start.
+
+    With --dry-run, only check whether the data directory of a stopped etcd can be taken over.
     """
     read = partial(gather, arguments, dict(os.environ), read_text)
     try:
         settings = read()
+        if is_dry:
+            from server.cli.dry_takeover import require_etcds_directory, try_takeover
+
+            require_etcds_directory(data_dir_of(settings))
+            sys.exit(try_takeover(_configured(settings)))
         config, outputs = checked_config(settings)
     except ConfigError as fault:
         _refuse(*fault.sentences)

@@ -28,7 +28,7 @@ from net.encryption.keys import KeyMissing
 from net.pb import rpc_pb2
 from net.store.batch import Identity
 from net.store.errors import StoreError
-from server.cli.cautions import left_behind
+from server.cli.cautions import above_default_quota, left_behind
 from server.cli.client import CallError, access_of, access_options, snapshot as receive
 from server.cli.k8s_dqlite import readable
 from server.cli.keys import given_disk, key_options
@@ -41,6 +41,7 @@ from server.configuration.urls import UrlError, advertised
 from server.process import identity
 from server.process.neighbours import bar_etcd
 from server.process.raising import Raised, Raising, read_note, write_note
+from server.replacement.account import Account
 
 TRAILER_BYTES: Final = 32
 FORMAT: Final = "trine-snapshot-format", "trine"
@@ -371,9 +372,7 @@ def restore_member(
     from server.backups.succession import record_origin
     from server.encryption.directory import format_text
 
-    founders = _founders(member.name, member.initial_cluster, member.peer_urls)
-    ids = {each: identity.member_id(urls, member.cluster_token) for each, urls in founders.items()}
-    members = sorted(Member(ids[each], each, tuple(urls)) for each, urls in founders.items())
+    own, members = _new_cluster(member)
     if member.wal_dir is not None:
         _prepare_journal(member.wal_dir)
     raising = None if bump_revision is not None else Raising(
@@ -383,6 +382,7 @@ def restore_member(
         now_ms=time.time_ns() // 1_000_000 if raise_to == "now" else None,
     )  # fmt: skip
     sources: list[int] = []
+    account = Account()
 
     def raised(revision: int) -> int:
         sources.append(revision)
@@ -392,9 +392,10 @@ def restore_member(
         facts = restore_store(
             source,
             member.data_dir,
-            identity=Identity(identity.cluster_id(list(ids.values())), ids[member.name]),
+            identity=own,
             bump_revision=BUMP_REVISION if bump_revision is None else bump_revision,
             raised=raised,
+            seen=account.add,
             mark_compacted=mark_compacted,
             is_hashed=is_hashed,
             founders=to_pack(members),
@@ -409,8 +410,17 @@ def restore_member(
         caution(advice)
     # A directory with this file is not new, so flags about new clusters have no effect.
     replace_file(member.data_dir, "format", format_text(disk))
-    bar_etcd(member.data_dir)
+    for problem in filter(None, (bar_etcd(member.data_dir), above_default_quota(account, facts))):
+        caution(problem)
     return facts.revision
+
+
+def _new_cluster(member: NewMember) -> tuple[Identity, list[Member]]:
+    """Return the IDs of a restored member, and all members of its cluster."""
+    founders = _founders(member.name, member.initial_cluster, member.peer_urls)
+    ids = {each: identity.member_id(urls, member.cluster_token) for each, urls in founders.items()}
+    members = sorted(Member(ids[each], each, tuple(urls)) for each, urls in founders.items())
+    return Identity(identity.cluster_id(list(ids.values())), ids[member.name]), members
 
 
 def _prepare_journal(directory: str) -> None:

@@ -41,6 +41,7 @@ from server.configuration.settings import Notice
 QUOTA_LEAST_BYTES: Final = 16 << 20
 _UNEXPANDED: Final = re.compile(r"""^~|\$[A-Za-z_{(]|^(['"]).*\1$""")
 """Manifests, units and --env-files do not expand these: a directory of that name would be made."""
+_TAKE_DATA: Final = "take its data to another directory with trine snapshot restore or trine move"
 _FOREIGN: Final = (
     (os.path.join("member", "snap"), "etcd"),
     (os.path.join("member", "wal"), "etcd"),
@@ -195,13 +196,19 @@ def _directories(config: Config) -> Iterator[str]:
             f"{os.path.join(config.data_dir, 'member')} away; what clients wrote to etcd is only "
             "in that folder."
         )
+    elif owner is not None and owner_of(config.data_dir) == TRINE:
+        yield (
+            f"--data-dir={config.data_dir}: {owner} was started in this directory, and has files "
+            f"of its own there. Trine's data is whole. To go on with it, move {_traces(owner)} "
+            f"away; what clients wrote to {owner} is not in Trine's data."
+        )
     elif owner is not None:
         yield (
-            f"--data-dir={config.data_dir}: it contains data of {owner}, which Trine cannot read: "
-            "use another directory."
+            f"--data-dir={config.data_dir}: it contains data of {owner}, on which a member cannot "
+            f"start: {_TAKE_DATA}."
         )
     elif not is_begun(config.data_dir) and (found := around(config.data_dir)) is not None:
-        advice = "use that one" if found.owner == TRINE else "use a directory outside of it"
+        advice = "use that one" if found.owner in (TRINE, "etcd") else _TAKE_DATA
         yield (
             f"--data-dir={config.data_dir}: the data directory of {found.owner} is {found.path}, "
             f"and a member would start without data here: {advice}."
@@ -249,6 +256,10 @@ def _stranger(data_dir: str) -> str | None:
         if os.path.exists(os.path.join(data_dir, trace)):
             return owner
     return None if is_begun(data_dir) else owner_of(data_dir)
+
+
+def _traces(owner: str) -> str:
+    return " and ".join(trace for trace, each in _FOREIGN if each == owner)
 
 
 def _nearest_existing(path: str) -> str:

@@ -26,6 +26,7 @@ from server.cli.output import say, tell
 from server.cli.snapshots import SnapshotBroken
 from server.configuration.arguments import ArgumentError, ConfigFileError, read_arguments
 from server.configuration.config import Config, ConfigError, configure
+from server.configuration.memory import size_text
 from server.configuration.preflight import address_of, preflight
 from server.configuration.settings import ALL_FLAGS, gather
 from server.configuration.text_file import read_text
@@ -34,10 +35,13 @@ from server.move.moving_in import MovingInError, Target
 from server.move.running_etcd import MoveError
 from server.move.source_service import Service, ServiceError, service_of
 from server.move.sources.choice import source_of
+from server.process.neighbours import bar_etcd
 from server.process.peering import founding, identity_of
+from server.replacement.checks import Start, Successor
 
 _ALARM: Final = "corrupt-alarm"
 _FENCES: Final = "--fence=corrupt-alarm, --fence=unit:NAME or --fence=manifest:PATH"
+_OTHER_FLAGS: Final = "start it yourself after a move with --no-serve"
 _NO_MEMBER: Final = Identity(1, 1)
 """The owner of the store from which a snapshot is made; a snapshot has none."""
 
@@ -73,7 +77,12 @@ _NO_MEMBER: Final = Identity(1, 1)
 @click.option("--at-once", is_flag=True, help="Switch as soon as possible, without asking.")
 @click.option("--serve/--no-serve", "is_served", default=True, show_default=True,
               help="Run the new member after the switch.")  # fmt: skip
-@click.option("--dry-run", is_flag=True, help="Only check the source, and print the steps.")
+@click.option(
+    "--dry-run",
+    is_flag=True,
+    help="Print the steps, and do all that comes before the fence: copy the data, and check that "
+    "the new member can take the source's place. Then delete the copy.",
+)
 @click.option(
     "--abort",
     is_flag=True,
@@ -119,15 +128,18 @@ def move(
         source = source_of(reached, source_data)
         steps = (*_fencing(service, source_data), *_ending(target, flags, is_served=is_served))
         say(_plan(source.check(), steps, is_at_once=at_once))
-        if dry_run:
-            return
-        if fence is None:
+        if fence is None and not dry_run:
             raise click.UsageError(f"say how writes are to be stopped: {_FENCES}.")
+        successor = None
         if config is not None:
             target = evolve(target, disk=disk_of(config.encryption.source))
-        quota_bytes = 0 if config is None else config.quota_bytes
-        live = LiveMove(reached, source, target, is_at_once=at_once, quota_bytes=quota_bytes)
-        _move(live, reached.endpoints, service, target, config)
+            successor = Successor(config, Start.NEXT if is_served else Start.LATER, _OTHER_FLAGS)
+        live = LiveMove(reached, source, target, is_at_once=at_once, successor=successor)
+        with _ending_as_by_ctrl_c():
+            if dry_run:
+                _rehearse(live, reached.endpoints, target, config)
+                return
+            _move(live, reached.endpoints, service, target, config)
     if is_served and config is not None:
         _serve(config, flags)
 
@@ -246,6 +258,34 @@ def _plan(source: str, ending: Sequence[tuple[str, str]], *, is_at_once: bool) -
     ))  # fmt: skip
 
 
+@contextmanager
+def _ending_as_by_ctrl_c() -> Generator[None]:
+    """Let SIGTERM and SIGHUP raise KeyboardInterrupt: the fence and the copy must not stay."""
+    endings = signal.SIGTERM, signal.SIGHUP
+    before = [signal.signal(each, signal.default_int_handler) for each in endings]
+    try:
+        yield
+    finally:
+        for ending, handler in zip(endings, before, strict=True):
+            signal.signal(ending, handler)
+
+
+def _founding(config: Config | None) -> tuple[Identity, bytes]:
+    return (_NO_MEMBER, b"") if config is None else (identity_of(config), to_pack(founding(config)))
+
+
+def _rehearse(
+    live: LiveMove[Any], endpoints: tuple[str, ...], target: Target, config: Config | None
+) -> None:
+    with target.borrowed(endpoints):
+        charge = live.rehearse(*_founding(config))
+    room = ""
+    if config is not None:
+        used, quota = size_text(sum(charge)), size_text(config.quota_bytes)
+        room = f": the data takes up to {used} of a quota of {quota}"
+    tell("move", f"the dry run found no fault{room}. Nothing was changed.")
+
+
 def _move(
     live: LiveMove[Any],
     endpoints: tuple[str, ...],
@@ -253,21 +293,17 @@ def _move(
     target: Target,
     config: Config | None,
 ) -> None:
-    for ending in (signal.SIGTERM, signal.SIGHUP):
-        # As Ctrl+C: the fence must not stay.
-        signal.signal(ending, signal.default_int_handler)
-    identity, founders = _NO_MEMBER, b""
-    if config is not None:
-        identity, founders = identity_of(config), to_pack(founding(config))
     record, lock = target.begin(endpoints, service)
     try:
-        made = live.run(record, identity, founders)
+        made = live.run(record, *_founding(config))
     finally:
         lock.release()
     then = (
         "The source is stopped and disabled" if service else "Stop the source now, and disable it"
     )
     click.echo(f"Moved to {target.name}, revision {made.revision}. {then}.")
+    if config is not None and (problem := bar_etcd(target.directory)):
+        tell("move", problem)
 
 
 def _serve(config: Config, flags: tuple[str, ...]) -> NoReturn:

@@ -1,7 +1,7 @@
 """Moves the data of a running server while its clients write.
 
 Rule: the source is as before until the fence, and whatever fails after that takes the fence back.
-Once the new data counts, nothing is taken back.
+Once the new data counts, nothing is taken back. A dry run is a move that ends before the fence.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import select
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from typing import Final, Generic, TypeVar
@@ -25,11 +25,12 @@ from net.store.batch import Identity, Meta
 from net.store.files import state_path
 from server.cli.client import Access, CallError, reachable
 from server.cli.output import tell
-from server.move.moving_in import Move, Target
-from server.move.room import Account
+from server.move.moving_in import NO_FENCE, Move, Target
 from server.move.running_etcd import MoveError, fence, unfence
 from server.move.source_service import Service, ServiceError, Unit
 from server.move.sources.running import Change, Running
+from server.replacement.account import Account, Charge
+from server.replacement.checks import Predecessor, Successor, findings
 
 LEVEL_S: Final = 1.0
 """The move is level when it needs less time than this for all that the source had before."""
@@ -46,6 +47,13 @@ _POD_END_S_MAX: Final = 120.0
 _Answer = TypeVar("_Answer")
 
 
+class _Rehearsed(Exception):
+    """Ends the copy of a dry run."""
+
+    def __init__(self, charge: Charge) -> None:
+        self.charge = charge
+
+
 class LiveMove(Generic[Change]):
     """One move, from the copy to the switch."""
 
@@ -56,14 +64,15 @@ class LiveMove(Generic[Change]):
         target: Target,
         *,
         is_at_once: bool,
-        quota_bytes: int = 0,
+        successor: Successor | None = None,
     ) -> None:
-        """`quota_bytes`: that of the new member; 0 if the data goes to a snapshot."""
+        """`successor`: the new member; None if the data goes to a snapshot."""
         self._access = access
         self._source = source
         self._target = target
         self._is_confirmed = is_at_once
-        self._quota_bytes = quota_bytes
+        self._successor = successor
+        self._warned: set[str] = set()
         self._account = Account()
         self._told_at = time.monotonic()
         self._count = 0
@@ -79,7 +88,7 @@ class LiveMove(Generic[Change]):
         before.
         """
         try:
-            made = self._write_until_whole(move, identity, founders)
+            made = self._write_until_whole(partial(self._later, move), identity, founders)
             if self._target.snapshot:
                 with closing(connection.reader(state_path(self._target.directory, 1))) as store:
                     etcd_snapshot.save(store, RealDisk(), self._target.copy, has_threads=True)
@@ -97,11 +106,34 @@ class LiveMove(Generic[Change]):
         _say(f"switched, {time.monotonic() - self._fenced_at:.2f} s after the fence")
         return made
 
-    def _write_until_whole(self, move: Move, identity: Identity, founders: bytes) -> Meta:
+    def rehearse(self, identity: Identity, founders: bytes) -> Charge:
+        """Do what `run` does before the fence, without waiting for the operator; raise as it would.
+
+        The caller deletes what is left in the target.
+        """
+
+        def later() -> Iterator[Sequence[Change]]:
+            charge = yield from self._until_level()
+            if obstacle := self._source.obstacle():
+                _say(f"a move would wait, since {obstacle}")
+            raise _Rehearsed(charge)
+
+        try:
+            self._write_until_whole(later, identity, founders)
+        except _Rehearsed as end:
+            return end.charge
+        finally:
+            self._source.close()
+        raise AssertionError("every copy goes on with its later changes")
+
+    def _write_until_whole(
+        self, later: Callable[[], Iterator[Sequence[Change]]], identity: Identity, founders: bytes
+    ) -> Meta:
         """Copy again whenever the source has dropped changes. A fence stays, and prevents that."""
+        self._judge(self._source.predecessor(), Charge())
         for _ in range(_COPIES_MAX):
             try:
-                return self._write(move, identity, founders)
+                return self._write(later, identity, founders)
             except (OvertakenError, BrokenStateError) as fault:
                 _say(f"{fault}: beginning again")
         raise MoveError(
@@ -109,12 +141,12 @@ class LiveMove(Generic[Change]):
             "more history, or move when clients write less"
         )
 
-    def _write(self, move: Move, identity: Identity, founders: bytes) -> Meta:
+    def _write(
+        self, later: Callable[[], Iterator[Sequence[Change]]], identity: Identity, founders: bytes
+    ) -> Meta:
         _say("copying")
         target, self._copied, self._account = self._target, 0, Account()
-        with closing(
-            self._source.copy(target.disk, target.copy, lambda: self._later(move))
-        ) as data:
+        with closing(self._source.copy(target.disk, target.copy, later)) as data:
             faultpoint("move.copied")
             facts = partial(meta_of, data, identity, founders)
             return write_store(
@@ -135,17 +167,14 @@ class LiveMove(Generic[Change]):
 
     def _later(self, move: Move) -> Iterator[Sequence[Change]]:
         """Yield all changes after the copy; on the way wait, fence and drain."""
-        _say(f"copied; following from revision {self._source.revision}")
         if not self._fenced_at:
+            yield from self._until_level()
+            if not self._is_confirmed or self._source.obstacle():
+                yield from self._until_the_word()
+                yield from self._until_no_obstacle()
+                yield from self._caught_up()
+                self._check()
             yield from self._caught_up()
-            _say(f"level with the source at revision {self._source.revision}")
-            faultpoint("move.level")
-            if warning := self._check_room():
-                _say(warning)
-            yield from self._until_the_word()
-            yield from self._until_no_obstacle()
-            yield from self._caught_up()
-            self._check_room()
             self._fence(move)
             faultpoint("move.fenced")
         if move.service:
@@ -156,8 +185,28 @@ class LiveMove(Generic[Change]):
                 raise MoveError("the source was written to behind the fence: begin again")
         faultpoint("move.drained")
 
-    def _check_room(self) -> str:
-        return self._account.check(self._quota_bytes) if self._quota_bytes else ""
+    def _until_level(self) -> Generator[Sequence[Change], None, Charge]:
+        _say(f"copied; following from revision {self._source.revision}")
+        yield from self._caught_up()
+        _say(f"level with the source at revision {self._source.revision}")
+        faultpoint("move.level")
+        return self._check()
+
+    def _check(self) -> Charge:
+        """Make every check with the data so far. Raises MoveError."""
+        _patiently(self._source.check)
+        charge = self._account.charge(_patiently(self._source.compacted))
+        self._judge(_patiently(self._source.predecessor), charge)
+        return charge
+
+    def _judge(self, old: Predecessor, charge: Charge) -> None:
+        found = findings(old, self._successor, charge)
+        for each in found:
+            if not each.is_fault and each.text not in self._warned:
+                self._warned.add(each.text)
+                _say(f"warning: {each.text}")
+        if faults := [each.text for each in found if each.is_fault]:
+            raise MoveError("; and ".join(faults))
 
     def _caught_up(self) -> Iterator[Sequence[Change]]:
         while True:
@@ -252,7 +301,8 @@ class LiveMove(Generic[Change]):
 def lift(access: Access, move: Move) -> None:
     """Take the fence of a move back, if it is there. Raises CallError, ServiceError, OSError."""
     if move.service is None:
-        unfence(access, move.fence)
+        if move.fence != NO_FENCE:
+            unfence(access, move.fence)
         return
     move.service.restore()
     _patiently(lambda: reachable(access))

@@ -15,7 +15,10 @@ and the fence stays.
 import json
 import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from itertools import takewhile
+from pathlib import Path
 from secrets import randbits
 from typing import Final
 
@@ -29,6 +32,8 @@ from server.encryption.directory import format_text
 from server.move.source_service import Manifest, Service, Unit
 from server.process.neighbours import bar_etcd
 
+NO_FENCE: Final = 0
+"""The fence of a dry run."""
 _COPY: Final = "snapshot-moved.tmp"
 """Deleted by a member's start too, as any unfinished snapshot."""
 _FORMAT: Final = "format"
@@ -79,6 +84,25 @@ class Target:
 
         Raises MovingInError, and OSError of the disk.
         """
+        # etcd keeps the number as the id of a member, which is never 0.
+        move = Move(endpoints, randbits(63) | 1, service)
+        return move, self._begin(move)
+
+    @contextmanager
+    def borrowed(self, endpoints: tuple[str, ...]) -> Generator[None]:
+        """Begin a dry run as a move begins; at its end delete all that it created."""
+        path = Path(self.directory, "LOCK").absolute()
+        created = list(takewhile(lambda each: not os.path.lexists(each), (path, *path.parents)))
+        lock = self._begin(Move(endpoints, NO_FENCE))
+        try:
+            yield
+        finally:
+            self.take_back(lambda: None)
+            lock.release()
+            for each in filter(os.path.lexists, created):
+                (os.unlink if each == path else os.rmdir)(each)
+
+    def _begin(self, move: Move) -> RealLock:
         if self.snapshot and self.is_switched:
             raise MovingInError(f"{self.snapshot} exists: give a new name")
         disk = RealDisk()
@@ -90,10 +114,8 @@ class Target:
                 "was broken off with: trine move --abort"
             )
         lock = self._locked()
-        # etcd keeps it as the id of a member, which is never 0.
-        move = Move(endpoints, randbits(63) | 1, service)
         replace_file(self.directory, MOVING, _text_of(move))
-        return move, lock
+        return lock
 
     def switch(self) -> None:
         """Let the new data count. The store is whole and durable, and so is the snapshot."""

@@ -46,6 +46,8 @@ class Seen:
     revision: int
     members: Sequence[str]
     alarms: Sequence[str]
+    client_urls: Sequence[str] = attrs.field(default=(), kw_only=True)
+    """What its members advertise."""
 
 
 def look(access: Access) -> Seen:
@@ -60,6 +62,7 @@ def look(access: Access) -> Seen:
         revision=status.header.revision,
         members=[each.name or f"{each.ID:x}" for each in members],
         alarms=[pb.AlarmType.Name(each.alarm) for each in alarms],
+        client_urls=[url for each in members for url in each.clientURLs],
     )
 
 
@@ -76,6 +79,13 @@ def auth_revision_of(access: Access) -> int:
     with connected(access, endpoint) as etcd:
         answer = etcd.ask("Auth/AuthStatus", b"", auth_pb2.AuthStatusResponse.FromString)
         return answer.authRevision
+
+
+def compact_revision_of(access: Access) -> int:
+    """Return the compact revision. Raises CallError."""
+    endpoint, _ = reachable(access)
+    with connected(access, endpoint) as etcd:
+        return _compact_revision(etcd) if _is_compacted(etcd, 1) else NOT_COMPACTED
 
 
 def ending_of(access: Access, compact_revision: int) -> Ending:

@@ -37,6 +37,8 @@ from net.store.batch import Batch, Identity, Meta, unsigned
 from net.store.encrypted_disk import store_disk, vfs_of
 from net.store.sql import open_newest
 from net.store.store import Store
+from server.backups.catalogue import seconds_of
+from server.backups.succession import record_predecessor
 from server.configuration import dqlite
 from server.configuration.atomic_files import replace_file, sync_directory
 from server.configuration.data_directories import CERTS
@@ -159,7 +161,7 @@ def rebuild(
     os.makedirs(places.work())
     _copy(places)
     snapshot = places.work("snapshot.db")
-    _apply_all(places.disk, places.work("copy"), snapshot)
+    old_id = _apply_all(places.disk, places.work("copy"), snapshot)
     new = places.work("new")
     facts = restore(
         snapshot,
@@ -171,6 +173,7 @@ def rebuild(
     )
     _begin_membership(places.disk, new, facts, own)
     _write_files(places, new, own)
+    record_predecessor(new, old_id, facts.revision, seconds_of(stamp) or 0)
     shutil.rmtree(places.work("copy"))
     os.unlink(snapshot)
     sync_directory(new)
@@ -258,8 +261,11 @@ def _copy(places: Places) -> None:
             shutil.copy2(path, places.work("copy", "journal", name))
 
 
-def _apply_all(disk: Disk, directory: str, snapshot: str) -> None:
-    """Open a copy as a single member, which applies its whole journal; save a snapshot of it."""
+def _apply_all(disk: Disk, directory: str, snapshot: str) -> int:
+    """Open a copy as a single member, which applies its whole journal; save a snapshot of it.
+
+    Return the ID of its cluster.
+    """
     where = Directory(
         disk, directory, os.path.join(directory, "journal"), vfs_of(disk), reserve_bytes=0
     )
@@ -269,6 +275,7 @@ def _apply_all(disk: Disk, directory: str, snapshot: str) -> None:
         if not driver.flush_now(driver.node.now_ms):
             raise DiskFull(driver.store.path)
         driver.store.backup(snapshot)
+        return opened.identity.cluster_id
     finally:
         opened.close()
 

@@ -26,12 +26,17 @@ NO_ROLLBACK: Final = "00-no-rollback"
 _UNWRITABLE: Final = "/proc/sys/kernel/ostype"
 
 
-def bar_etcd(data_dir: str, log: Logger = SILENT) -> None:
+def bar_etcd(data_dir: str, log: Logger = SILENT) -> str:
     """Create the file, unless it is there, or the folder of an etcd that was taken over.
 
-    A command that makes a directory needs no `log`: each start of the member tries again.
+    Return "", or for a command without a log the sentence that says why it failed.
     """
-    _keep(os.path.join(data_dir, BAR), _create, "etcd from starting in this directory", log)
+    path = os.path.join(data_dir, BAR)
+    why = _keep(path, _create, "etcd from starting in this directory", log)
+    return why and (
+        f"cannot create {path}: {why}. Without that file an etcd that is started there by mistake "
+        "serves an empty store. The member tries again at each start."
+    )
 
 
 def guard_against_kubeadm(data_dir: str, log: Logger) -> None:
@@ -41,11 +46,14 @@ def guard_against_kubeadm(data_dir: str, log: Logger) -> None:
     _keep(os.path.join(data_dir, NO_ROLLBACK), _link, "kubeadm from overwriting the data", log)
 
 
-def _keep(path: str, make: Callable[[str], None], what: str, log: Logger) -> None:
+def _keep(path: str, make: Callable[[str], None], what: str, log: Logger) -> str:
+    """Return why the file cannot be made; "" if it is there."""
     try:
         make(path)
     except OSError as fault:
         log.warn(f"cannot create the file that keeps {what}", path=path, error=fault.strerror or "")
+        return fault.strerror or str(fault)
+    return ""
 
 
 def _create(path: str) -> None:

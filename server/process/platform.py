@@ -234,7 +234,7 @@ class OsPlatform:
             from server.process.takeover import take_over
 
             disk = self.directory(config).disk
-            self._etcd = take_over(config.data_dir, config.journal_dir, log, disk)
+            self._etcd = take_over(config.data_dir, config.journal_dir, log, disk, config=config)
         if self._encrypted is not None and self._encrypted.disk.exists(config.data_dir):
             from server.encryption.inventory import warn_of_plain_copies
 

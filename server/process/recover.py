@@ -443,7 +443,9 @@ def _check_journal_covers_store(journal: Journal, store: Store) -> None:
         raise RefusedToStartError(
             f"INV-LOG-COVERS-STATE: the store is at index {index}, the journal holds "
             f"{journal.first_index} to {journal.last_index}: files of two directories were "
-            "mixed, or the journal was deleted; restore a snapshot into a new directory"
+            "mixed, or the journal was deleted. If the member ran with another --wal-dir, give "
+            "that one, and see that its disk is mounted; else restore a snapshot into a new "
+            "directory"
         )
 
 

@@ -4,6 +4,7 @@ The source is etcd 3.7. Its log alone has the last writes when it is killed.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
@@ -120,6 +121,30 @@ def test_a_fence_that_cannot_hold_is_refused_before_anything_begins(
         assert sentence in told.err
     assert unit.exists()
     assert not data.exists()
+
+
+def test_the_directory_of_another_etcd_is_refused_before_the_fence(
+    source: Member, etcd_binary: Path, unit: Path, tmp_path: Path
+) -> None:
+    unit.touch()
+    with running(etcd(etcd_binary, tmp_path / "other")) as other:
+        flags = f"--from={source.url}", f"--data-dir={tmp_path}/d", *fenced("unit", unit, other)
+        assert "must name the same server" in command("move", *flags, "--dry-run").err
+
+
+@pytest.mark.full
+def test_a_member_that_is_added_meanwhile_is_found_before_the_fence(
+    source: Member, unit: Path, tmp_path: Path
+) -> None:
+    def disturb() -> None:
+        with closing(Endpoint(source.endpoint)) as endpoint:
+            learner = pb.MemberAddRequest(peerURLs=["http://127.0.0.9:1"], isLearner=True)
+            endpoint.call("MemberAdd", learner)
+
+    unit.touch()
+    with pytest.raises(MoveError, match="the source has 2 members"):
+        move_with("move.level", disturb, source, tmp_path / "trine", unit)
+    assert takes_writes(source)
 
 
 def overtake(address: str) -> None:

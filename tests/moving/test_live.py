@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 import time
+import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -25,7 +26,8 @@ from tests.moving.everything import at_endpoint, difference
 from tests.moving.test_in import write
 from tests.support.command import trine as command
 from tests.support.members import CHECKOUT, Member, NotReadyError, running, trine
-from tests.support.programs import ETCD, Program, etcds, etcdutl_of
+from tests.support.no_room import without_room_for
+from tests.support.programs import ETCD, OLD_ETCD, Program, etcds, etcdutl_of
 
 PATIENCE_S = 60.0
 CORRUPT = "etcdserver: corrupt cluster"
@@ -267,15 +269,31 @@ def test_enter_switches_and_the_end_of_input_does_not(source: Member, tmp_path: 
     assert not takes_writes(source)
 
 
-def test_a_move_whose_keys_exceed_the_quota_ends_before_the_fence(
-    source: Member, tmp_path: Path
+@pytest.mark.parametrize(
+    ("flags", "why"),
+    [
+        (("--quota-backend-bytes=999",), "new member is 999 B: give --quota-backend-bytes="),
+        (("--listen-client-urls=unix://{0}/absent/socket",), "cannot write in {0}/absent"),
+        (("--listen-client-urls=https://127.0.0.1:0", "--cert-file={0}/no", "--key-file={0}/no"),
+         "cannot use certificate and key"),
+    ],
+    ids=["quota", "address", "certificate"],
+)  # fmt: skip
+def test_a_move_and_its_dry_run_refuse_the_same_before_the_fence(
+    flags: tuple[str, ...], why: str, source: Member, tmp_path: Path
 ) -> None:
-    flags = ("--at-once", "--no-serve", "--", "--quota-backend-bytes=999")
-    with moving(source, tmp_path / "trine", *flags) as process:
-        _, told = process.communicate(timeout=PATIENCE_S)
-    assert process.returncode == 1
-    assert "the quota of the new member is 999 B: give --quota-backend-bytes=" in told
-    assert "fenced" not in told
+    (tmp_path / "no").write_text("no certificate")
+    served = ("--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://a:1")
+    common = f"--from={source.url}", f"--data-dir={tmp_path}/new/d", "--fence=corrupt-alarm"
+    behind = ("--", *served, *(each.format(tmp_path) for each in flags))
+    dry = command("move", *common, "--dry-run", *behind)
+    assert not (tmp_path / "new").exists()
+    # Without --at-once: a move that went on would end at its prompt, not run a member here.
+    real = command("move", *common, *behind)
+    assert (dry.code, real.code) == (1, 1)
+    assert why.format(tmp_path) in real.err.splitlines()[-1]
+    assert dry.err.splitlines()[-1] == real.err.splitlines()[-1]
+    assert "fenced" not in real.err
     assert takes_writes(source)
 
 
@@ -352,11 +370,33 @@ def test_a_snapshot_under_way_is_taken_back(source: Member, tmp_path: Path) -> N
 
 def test_a_dry_run_tells_the_steps_and_changes_nothing(source: Member, tmp_path: Path) -> None:
     data = tmp_path / "trine"
-    told = command("move", f"--from={source.url}", f"--data-dir={data}", "--dry-run")
+    told = command("move", f"--from={source.url}", f"--data-dir={data}", "--dry-run", "--no-serve")
     assert told.code == 0, told.err
+    assert f"warning: the new member does not serve {source.url}, but" in told.err
+    assert "the dry run found no fault: the data takes up to" in told.err
     lines = told.out.splitlines()
     assert [line.split()[1] for line in lines[1:-1]] == [
         "copy", "follow", "wait", "fence", "drain", "switch", "serve",
     ]  # fmt: skip
     assert not data.exists()
     assert takes_writes(source)
+    data.mkdir()
+    (data / "file").touch()
+    told = command("move", f"--from={source.url}", f"--data-dir={data}", "--dry-run")
+    assert (told.code, [each.name for each in data.iterdir()]) == (1, ["file"])
+    assert "is not empty (file)" in told.err
+    assert command("move", f"--from={source.url}", f"--to={tmp_path}/a.db", "--dry-run").code == 0
+    assert not list(tmp_path.glob("a.db*"))
+
+
+def test_a_move_names_v2_keys_and_a_failure_to_keep_etcd_out(tmp_path: Path, monkeypatch) -> None:
+    with running(etcd(OLD_ETCD.path(), tmp_path / "etcd", "--enable-v2")) as old:
+        flags = ("move", f"--from={old.url}", f"--data-dir={tmp_path}/d", "--no-serve")
+        assert "v2" not in command(*flags, "--dry-run").err.replace(str(tmp_path), "")
+        request = urllib.request.Request(f"{old.url}/v2/keys/a", b"value=x", method="PUT")
+        urllib.request.urlopen(request).close()
+        without_room_for("member", monkeypatch)
+        told = command(*flags, "--at-once", "--fence=corrupt-alarm")
+    assert told.code == 0, told.err
+    assert told.err.count("warning: clients have used etcd's v2 API") == 1
+    assert f"cannot create {tmp_path}/d/member: No space left on device" in told.err

@@ -3,15 +3,19 @@
 import os.path
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
+from functools import partial
 
 from core.mvcc.following import Ending, Reported
 from core.mvcc.loading import Facts
+from net.backup import etcd_log
 from net.backup.etcd_source import DATABASE, LOG, EtcdDirectory
+from net.backup.etcd_v2 import may_have_v2_keys
 from net.backup.followed import Followed
 from net.backup.opening import open_source
-from net.backup.source import OvertakenError, Source
+from net.backup.source import COUNTER_MAX, OvertakenError, Source
 from net.disk import Disk, RealDisk, lock_owner
+from net.store.errors import StoreError
 from server.cli.client import Access, CallError, reachable, snapshot
 from server.cli.output import progress
 from server.cli.snapshots import write_snapshot
@@ -19,12 +23,17 @@ from server.configuration.memory import size_text
 from server.move.running_etcd import (
     Changes,
     MoveError,
+    Seen,
     auth_revision_of,
+    compact_revision_of,
     ending_of,
     look,
     revision_of,
 )
+from server.move.sources.clients import predecessor_at, v2_keys_at
+from server.replacement.checks import V2_KEYS, Predecessor
 
+_LOG_RETRIES = 2
 _USERS_CHANGED = "users or roles were changed since the copy was made"
 
 
@@ -36,6 +45,9 @@ class RunningEtcd:
         self._directory = directory
         self._changes: Changes | None = None
         self._member_id = 0
+        self._checked_index = 0
+        """The source had applied this entry before it last listed its members."""
+        self._seen: Seen | None = None
         self._auth_revision = 0
         self._copied: Facts | None = None
         self._last: Facts | None = None
@@ -46,9 +58,10 @@ class RunningEtcd:
         return self._watch.revision if self._last is None else self._last.revision
 
     def check(self) -> str:
-        self._member_id = reachable(self._access)[1].header.member_id
+        _, status = reachable(self._access)
+        self._member_id, self._checked_index = status.header.member_id, status.raftAppliedIndex
         try:
-            seen = look(self._access)
+            seen = self._seen = look(self._access)
         except CallError as fault:
             if self._member_id:
                 raise
@@ -72,6 +85,19 @@ class RunningEtcd:
             f"version {seen.version}, {count} member{'s' * (count != 1)}, revision "
             f"{seen.revision}, {size_text(seen.size_bytes)}"
         )
+
+    def predecessor(self) -> Predecessor:
+        assert self._seen is not None, "it follows a check"
+        left: Sequence[str] = ()
+        if self._directory:
+            has_v2 = may_have_v2_keys(self._directory, os.path.join(self._directory, LOG))
+            left = (V2_KEYS,) if has_v2 else ()
+        elif self._seen.version.startswith("3.5."):
+            left = v2_keys_at(self._access, reachable(self._access)[0])
+        return predecessor_at(self._access, self._seen.client_urls, left)
+
+    def compacted(self) -> int:
+        return compact_revision_of(self._access)
 
     def newest(self) -> int:
         return revision_of(self._access)
@@ -113,8 +139,7 @@ class RunningEtcd:
         assert self._copied is not None, "the rest follows a copy"
         known = self.revision
         with closing(EtcdDirectory(RealDisk(), self._directory)) as files:
-            if files.member_ids != {self._member_id}:
-                raise MoveError(f"{self._directory} is not the directory of the source alone")
+            self._require_whole(files)
             changes = [
                 Reported(key, mod, create, version, lease, value)
                 for rows in files.rows()
@@ -153,6 +178,27 @@ class RunningEtcd:
             raise MoveError(f"{self._directory} has no {LOG}: use --fence=corrupt-alarm")
         if self.writer() is None:
             raise MoveError(f"no etcd runs on {self._directory}: give the source's --data-dir")
+        if (owner := self._running_log().member_id) != self._member_id:
+            raise MoveError(
+                f"{self._directory} belongs to the member {owner:x}, and the source is "
+                f"{self._member_id:x}: --source-data and --from must name the same server"
+            )
+
+    def _running_log(self) -> etcd_log.Log:
+        """Read the log's last file, in which a record that is being written may look damaged."""
+        read = partial(etcd_log.read, RealDisk(), os.path.join(self._directory, LOG), COUNTER_MAX)
+        for _ in range(_LOG_RETRIES):
+            with suppress(StoreError):
+                return read()
+        return read()
+
+    def _require_whole(self, files: EtcdDirectory) -> None:
+        """Refuse the stopped source's files for what has happened since the last `check`."""
+        log = os.path.join(self._directory, LOG)
+        if etcd_log.configuration_changes(RealDisk(), log, self._checked_index) != []:
+            raise MoveError("the members of the source changed while it stopped: begin again")
+        if files.log.tear is not None and files.log.tear.last_index:
+            raise MoveError(files.torn_end)
 
     def _ending(self) -> Ending:
         assert self._copied is not None, "the end follows a copy"

@@ -19,6 +19,8 @@ from net.store.foreign import foreign_errors
 from server.cli.client import Access, CallError, call
 from server.configuration.memory import size_text
 from server.move.running_etcd import MoveError
+from server.move.sources.clients import predecessor_at
+from server.replacement.checks import Predecessor
 
 Rows: TypeAlias = Iterator[Sequence[ChangeRow]]
 
@@ -55,6 +57,13 @@ class RunningKine:
             )
         self._compare(self._files)
         return f"kine, revision {revision}, {size_text(os.path.getsize(self._files))}"
+
+    def predecessor(self) -> Predecessor:
+        return predecessor_at(self._access)
+
+    def compacted(self) -> int:
+        assert self._table is not None, "it follows a copy"
+        return self._table.facts().compact_revision
 
     def newest(self) -> int:
         # Some versions answer the request for a single key with that key's revision.

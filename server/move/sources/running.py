@@ -5,6 +5,7 @@ from typing import Protocol, TypeVar
 
 from net.backup.source import Source
 from net.disk import Disk
+from server.replacement.checks import Predecessor
 
 Change = TypeVar("Change")
 
@@ -21,7 +22,18 @@ class Running(Protocol[Change]):
         ...
 
     def check(self) -> str:
-        """Refuse a server that cannot be moved; else return a description for the plan."""
+        """Refuse a server that cannot be moved; else return a description for the plan.
+
+        It is called again before the fence.
+        """
+        ...
+
+    def predecessor(self) -> Predecessor:
+        """Return where clients reach the server, and what a move leaves there; after `check`."""
+        ...
+
+    def compacted(self) -> int:
+        """Return the server's compact revision; after `copy`."""
         ...
 
     def newest(self) -> int:

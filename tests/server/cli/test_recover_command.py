@@ -16,6 +16,8 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from net.store.store import Store
+from server.backups.catalogue import parse_name
+from server.backups.succession import find_succession, predecessors, read_origin
 from server.configuration.config import ConfigError
 from server.configuration.preflight import preflight
 from server.process.disaster_recovery import Places, finish, is_interrupted
@@ -23,6 +25,7 @@ from server.process.recover import Directory, Opened, open_member
 from sim.environment.manual_loop import ManualLoop
 from tests.support.command import trine
 from tests.support.configured import configured
+from tests.support.no_room import without_room_for
 
 CONFIG = NodeConfig(
     member_id=0,
@@ -125,6 +128,25 @@ def test_the_new_cluster_has_one_member_and_all_it_had(tmp_path: Path) -> None:
     # What was there is there as it was, but for the lock, which never moves.
     del before["LOCK"]
     assert content(backups[0]) == before
+
+
+def test_the_new_cluster_continues_the_backups_of_the_old_one(tmp_path: Path) -> None:
+    where = lost(tmp_path / "d")
+    assert trine("recover", str(where), "--yes").code == 0
+    origin, new_id = read_origin(str(where)), keys(where)[3]
+    names = (f"trine-20260101T000000Z-{each}-r3-{'0' * 16}.db" for each in ("cc", "dd"))
+    old, other = map(parse_name, names)
+    assert find_succession(None, [other], origin, new_id) is None
+    note = find_succession(None, [old, other], origin, new_id)
+    assert predecessors(new_id, [note], [old, other]) == {0xCC}
+
+
+def test_a_failure_to_keep_etcd_out_is_told(tmp_path: Path, monkeypatch) -> None:
+    where = lost(tmp_path / "d")
+    without_room_for("member", monkeypatch)
+    told = trine("recover", str(where), "--yes")
+    assert told.code == 0
+    assert f"cannot create {where}/member: No space left on device. Without that" in told.err
 
 
 def test_what_people_wrote_stays_and_the_lists_follow(tmp_path: Path) -> None:

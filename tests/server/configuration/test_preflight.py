@@ -131,18 +131,26 @@ def test_the_data_of_another_program_is_left_alone(tmp_path: Path, trace: str, o
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_bytes(b"SQLite format 3\0")
     assert sentences(in_directory(tmp_path)) == (
-        f"--data-dir={tmp_path}/d: it contains data of {owner}, which Trine cannot read: use "
-        "another directory.",
+        f"--data-dir={tmp_path}/d: it contains data of {owner}, on which a member cannot start: "
+        "take its data to another directory with trine snapshot restore or trine move.",
     )
+
+
+def test_another_programs_files_do_not_cost_a_member_its_directory(tmp_path: Path) -> None:
+    (tmp_path / "d").mkdir()
+    (tmp_path / "d/format").write_text("trine data directory, format 1\n")
+    (tmp_path / "d/metadata1").touch()
+    (sentence,) = sentences(in_directory(tmp_path))
+    assert "Trine's data is whole. To go on with it, move metadata1 away" in sentence
 
 
 @pytest.mark.parametrize(
     ("trace", "where", "advice"),
     [
         ("e/member/snap/db", "e/member", "etcd is DIR/e, and a member would start without data "
-         "here: use a directory outside of it."),
+         "here: use that one."),
         ("d/k3s/db/state.db", "d", "kine is DIR/d/k3s/db, and a member would start without data "
-         "here: use a directory outside of it."),
+         "here: take its data to another directory with trine snapshot restore or trine move."),
         ("d/a.trine/format", "d", "Trine is DIR/d/a.trine, and a member would start without data "
          "here: use that one."),
     ],
