@@ -381,8 +381,7 @@ def restore_member(
         to=None if raise_to == "now" else raise_to,
         now_ms=time.time_ns() // 1_000_000 if raise_to == "now" else None,
     )  # fmt: skip
-    sources: list[int] = []
-    account = Account()
+    sources, account = list[int](), Account()
 
     def raised(revision: int) -> int:
         sources.append(revision)
@@ -404,14 +403,13 @@ def restore_member(
     done = Raised(source=sources[-1], revision=facts.revision)
     if os.path.isfile(path):
         record_origin(member.data_dir, path, done.source, int(time.time()))
-    if done.revision > done.source and (problem := write_note(member.data_dir, done)):
-        caution(problem)
-    if raising is not None and (advice := raising.advice(done)):
-        caution(advice)
+    unnoted = write_note(member.data_dir, done) if done.revision > done.source else ""
+    advice = "" if raising is None else raising.advice(done)
     # A directory with this file is not new, so flags about new clusters have no effect.
     replace_file(member.data_dir, "format", format_text(disk))
-    for problem in filter(None, (bar_etcd(member.data_dir), above_default_quota(account, facts))):
-        caution(problem)
+    unbarred = bar_etcd(member.data_dir)
+    for sentence in filter(None, (unnoted, advice, unbarred, above_default_quota(account, facts))):
+        caution(sentence)
     return facts.revision
 
 
