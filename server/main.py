@@ -48,6 +48,7 @@ _COMMANDS: Final = {
     "watch": (_KV, "Print changes of keys as they happen, like etcdctl watch."),
     "status": ("server.cli.status", "Show the status of members, like etcdctl endpoint status."),
     "doctor": ("server.cli.doctor", "Say whether a cluster is well, and what to do if not."),
+    "top": ("server.cli.top", "Show size, writes and writers by resource, live."),
     "compact": ("server.cli.compact", "Free old versions of keys."),
     "quota": ("server.cli.quota", "Set, list and remove limits on prefixes and resources."),
     "monitoring": ("server.cli.monitoring", "Print alert rules, or a Grafana dashboard."),

@@ -5,6 +5,7 @@ counts as it is at its turn.
 """
 
 from bisect import bisect_right
+from collections.abc import Callable
 from heapq import nlargest
 from operator import attrgetter
 
@@ -74,9 +75,17 @@ def prefix_of(key: bytes) -> bytes:
 
 
 def count_usage(
-    state: State, usage: Usage, start: bytes = b"", end: bytes | None = None
+    state: State,
+    usage: Usage,
+    start: bytes = b"",
+    end: bytes | None = None,
+    *,
+    group_of: Callable[[bytes], bytes] = prefix_of,
 ) -> Steps[None]:
-    """Add the keys in [start, end) to `usage`. A slice reads some `SLICE_ROWS` versions."""
+    """Add the keys in [start, end) to `usage`, each to the prefix that `group_of` returns.
+
+    A slice reads some `SLICE_ROWS` versions.
+    """
     rows = 0
     while keys := _next_keys(state, start, end):
         start = keys[-1] + b"\0"
@@ -92,7 +101,7 @@ def count_usage(
                 # A compaction may have shortened the list meanwhile.
                 older = state.index.history.get(key, ())
                 position = bisect_right(older, part[-1].number, key=_number)
-            _add(state, usage, key, old_versions, size_bytes)
+            _add(state, usage, key, group_of(key), old_versions, size_bytes)
             rows += 1 + old_versions
             if rows >= SLICE_ROWS:
                 rows = 0
@@ -123,7 +132,9 @@ def _first_uncompacted(state: State, key: bytes) -> int:
     return position - 1 if last.version or last.mod == compacted else position
 
 
-def _add(state: State, usage: Usage, key: bytes, old_versions: int, size_bytes: int) -> None:
+def _add(
+    state: State, usage: Usage, key: bytes, prefix: bytes, old_versions: int, size_bytes: int
+) -> None:
     live = state.index.live.get(key)
     if live is not None:
         size_bytes += key_bytes(key) + version_bytes(live)
@@ -135,7 +146,7 @@ def _add(state: State, usage: Usage, key: bytes, old_versions: int, size_bytes: 
         if live is not None:
             freed_at = live.mod if older[-1].version else min(freed_at, live.mod)
         usage.freed_at = max(usage.freed_at, freed_at)
-    prefix, keys = prefix_of(key), int(live is not None)
+    keys = int(live is not None)
     if prefix not in usage.prefixes:
         usage.prefixes[prefix] = Count()
     for count in (usage.total, usage.prefixes[prefix]):

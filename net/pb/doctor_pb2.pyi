@@ -34,6 +34,16 @@ class CountHistoryResponse(_message.Message):
     freed_at: int
     def __init__(self, keys: _Optional[int] = ..., old_versions: _Optional[int] = ..., freed_at: _Optional[int] = ...) -> None: ...
 
+class TopRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class TopResponse(_message.Message):
+    __slots__ = ("activity",)
+    ACTIVITY_FIELD_NUMBER: _ClassVar[int]
+    activity: bytes
+    def __init__(self, activity: _Optional[bytes] = ...) -> None: ...
+
 class StatusExtension(_message.Message):
     __slots__ = ("build",)
     BUILD_FIELD_NUMBER: _ClassVar[int]

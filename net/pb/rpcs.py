@@ -132,6 +132,7 @@ RPCS: Final[Mapping[str, Rpc]] = {
     _AUTH + "RoleRevokePermission": _auth("change", "AuthRoleRevokePermission"),
     "/trinepb.Doctor/Examine": _diagnostic("serve_doctor", Caller.ANYONE),
     "/trinepb.Doctor/CountHistory": _diagnostic("serve_doctor", Caller.ANYONE),
+    "/trinepb.Doctor/Top": _diagnostic("serve_doctor", Caller.ANYONE),
     "/trinepb.History/Times": _diagnostic("serve_doctor", Caller.ROOT),
     "/trinepb.History/LogUndo": _diagnostic("serve_doctor", Caller.ROOT),
     "/trinepb.Quota/ListLimits": _member("serve_doctor", Caller.ROOT),

@@ -278,7 +278,7 @@ def call(
 
     `request` is encoded already. A method of another package is given by its whole path.
     """
-    path = method if method.startswith("/") else f"/etcdserverpb.{method}"
+    path = _path_of(method)
     with _channel(access, endpoint) as channel:
         asked = channel.unary_unary(path, request_serializer=_as_is, response_deserializer=decode)
         with _told(access, endpoint):
@@ -312,7 +312,7 @@ class Connection:
     ) -> list[_ANSWER]:
         """Send requests, some at a time, without a wait for each; return all answers in order."""
         asked = self._channel.unary_unary(
-            f"/etcdserverpb.{method}", request_serializer=_as_is, response_deserializer=decode
+            _path_of(method), request_serializer=_as_is, response_deserializer=decode
         )
         timeout_s, metadata = self._access.timeout_s, self._metadata
         answers: list[_ANSWER] = []
@@ -398,6 +398,10 @@ def _token(access: Access, channel: grpc.Channel) -> tuple[tuple[str, str], ...]
             return ()
         raise
     return (("token", answer.token),)
+
+
+def _path_of(method: str) -> str:
+    return method if method.startswith("/") else f"/etcdserverpb.{method}"
 
 
 def _as_is(request: bytes) -> bytes:

@@ -121,3 +121,7 @@ def _paragraphs(facts: Facts | None, findings: Sequence[Finding]) -> Iterator[st
         yield table(tables.USAGE_COLUMNS, [tables.usage_row(each) for each in parts])
     if facts.usage is not None:
         yield tables.usage_caption(facts)
+    if (activity := facts.activity) is not None:
+        if rows := [tables.activity_row(activity, each) for each in tables.active_rows(activity)]:
+            yield table(tables.ACTIVITY_COLUMNS, rows)
+        yield tables.activity_caption(activity)

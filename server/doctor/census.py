@@ -9,8 +9,9 @@ import trio
 
 from core.mvcc import usage as core_usage
 from core.node import Node
+from core.quotas.resources import resource_of
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
-from server.doctor.facts import Prefix, Usage, printable
+from server.doctor.facts import Prefix, Usage, printable_bytes
 from server.doctor.wording import percent
 
 PATIENCE_S: Final = 2.0
@@ -86,7 +87,7 @@ class Census:
         self._size_bytes = state.resident_bytes
         usage = self._partial = core_usage.Usage()
         took_s, began_s = 0.0, time.thread_time()
-        for _ in core_usage.count_usage(state, usage):
+        for _ in core_usage.count_usage(state, usage, group_of=_resource_prefix):
             took_s += time.thread_time() - began_s
             await trio.lowlevel.checkpoint()
             began_s = time.thread_time()
@@ -96,5 +97,9 @@ class Census:
         self._rests_until_s = trio.current_time() + REST_FACTOR * took_s
 
 
+def _resource_prefix(key: bytes) -> bytes:
+    return resource_of(key).prefix
+
+
 def _prefix(name: bytes, count: core_usage.Count) -> Prefix:
-    return Prefix(printable(name.decode("utf-8", "backslashreplace")), **attrs.asdict(count))
+    return Prefix(printable_bytes(name), **attrs.asdict(count))

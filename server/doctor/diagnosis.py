@@ -11,7 +11,15 @@ from typing import Final, Literal, NamedTuple
 from core.cluster.disputes import Matter
 from core.model.limits import LEASE_COST_BYTES, VERSION_COST_BYTES
 from server.configuration.memory import NEAR_LIMIT_PERCENT, size_text
-from server.doctor.facts import MEMBER_CERTIFICATE, OLDER_RELEASE, VOTER, Facts, Member, Vitals
+from server.doctor.facts import (
+    MEMBER_CERTIFICATE,
+    OLDER_RELEASE,
+    VOTER,
+    Facts,
+    Member,
+    Vitals,
+    printable,
+)
 from server.doctor.history import DAY_S, RECENT_S
 from server.doctor.wording import counted, percent, prefix_text, span_text
 
@@ -22,6 +30,9 @@ QUOTA_WARNING_PERCENT: Final = 80
 QUOTA_CRITICAL_PERCENT: Final = 95
 OLD_VERSIONS_MAX: Final = 100_000
 HISTORY_PERCENT_MAX: Final = 25
+KEPT_HISTORY_S: Final = 600
+"""kube-apiserver compacts every 5 minutes what is 5 minutes old."""
+LIMIT_FINDINGS_MAX: Final = 5
 ENTRIES_BEHIND_MAX: Final = 1_000
 DISK_SPARE_BYTES: Final = 256 << 20
 """Beyond a copy of the data: the reserve, and segments of the journal."""
@@ -154,10 +165,14 @@ def _quota(facts: Facts) -> Iterator[Finding]:
     used = f"{share} % of the quota of {size_text(facts.quota_bytes)} is used"
     is_tight = share >= QUOTA_WARNING_PERCENT
     if any(each.kind == "NOSPACE" for each in facts.alarms):
+        disarms = any(each.disarms_nospace for each in facts.reports)
+        then = "The alarm then ends by itself; if it stays, run" if disarms else "Then run"
         if is_tight:
-            cause, first = f"{used}{_filler(facts)}", f"{_room(facts)} Then run"
+            cause, first = f"{used}{_filler(facts)}", f"{_room(facts)} {then}"
         elif any(each.is_disk_full for each in facts.reports):
-            cause, first = "a disk is full", "Free disk space. Then run"
+            cause, first = "a disk is full", f"Free disk space. {then}"
+        elif disarms:
+            cause, first = f"it has not ended by itself, although only {used}", "Run"
         else:
             cause, first = f"it never clears itself, although only {used}", "Run"
         problem = f"The alarm NOSPACE refuses writes: {cause}."
@@ -211,6 +226,36 @@ def _history(facts: Facts) -> Iterator[Finding]:
         f"{f'{old:,} ' if old else ''}old versions take {size_text(facts.history_bytes)}{where}.",
         f"Run `trine compact`. To keep it from coming back, {lasting}.",
     )  # fmt: skip
+
+
+def _limits(facts: Facts) -> Iterator[Finding]:
+    for limit in facts.activity.limits[:LIMIT_FINDINGS_MAX] if facts.activity else ():
+        share = percent(limit.used_bytes, limit.limit_bytes)
+        if share < QUOTA_WARNING_PERCENT:
+            continue
+        name, size = limit.prefix or "A prefix", size_text(limit.limit_bytes)
+        yield Finding(
+            "critical" if share >= 100 else "warning", "limit",
+            f"{name} has reached its limit of {size}: new keys there are refused." if share >= 100
+            else f"{name} uses {share} % of its limit of {size}. At 100 % new keys are refused.",
+            "`trine top` shows who writes there. Stop that client and delete what it made, or "
+            "raise the limit with `trine quota set`.",
+        )  # fmt: skip
+
+
+def _rewrites(facts: Facts) -> Iterator[Finding]:
+    for key in facts.activity.rewritten if facts.activity else ():
+        where = f" in {key.prefix}" if key.prefix else ""
+        by = f" by {printable(key.writer)}" if key.writer else ""
+        history_bytes = key.bytes_per_s * KEPT_HISTORY_S
+        is_heavy = percent(history_bytes, facts.quota_bytes) >= HISTORY_PERCENT_MAX
+        yield Finding(
+            "warning" if is_heavy else "note", "rewrites",
+            f"One key{where} is rewritten {key.writes_per_s:,} times a second{by}: "
+            f"{size_text(history_bytes)} of old versions in {span_text(KEPT_HISTORY_S)}.",
+            "Two controllers may be undoing each other's change, or one reacts to its own. "
+            "`trine top` shows the writers, and `trine watch -w yaml` what changes.",
+        )  # fmt: skip
 
 
 def _backups(facts: Facts) -> Iterator[Finding]:
@@ -507,6 +552,8 @@ _CLUSTER_RULES: Final = (
     _directories,
     _quota,
     _history,
+    _limits,
+    _rewrites,
     _backups,
     _client_certificates,
     _versions,

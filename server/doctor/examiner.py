@@ -6,6 +6,7 @@ leader, and also shows a member that keeps old connections but accepts no new on
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from http.client import HTTPException
 from typing import Final
 
@@ -22,11 +23,13 @@ from server.cluster.joining import peer_place
 from server.configuration.config import Config
 from server.doctor.facts import OLDER_RELEASE, Alarm, Facts, Member, Vitals, from_json, printable
 from server.doctor.vitals import Instruments, client_certificate_ends
-from server.http.endpoint import VITALS_PATH
+from server.doctor.watchers import Watchers
+from server.http.endpoint import VITALS_PATH, WATCHERS_PATH
 
 PEER_S: Final = 2.0
 PAUSE_S: Final = 0.25
 """Between two rounds of questions, however many clients ask."""
+_NO_REPORT: Final = (ReachError, HTTPException, TypeError, ValueError, RecursionError)
 _NO_ANSWER: Final = f"no answer within {PEER_S:g} s"
 
 
@@ -107,6 +110,31 @@ class Examiner:
         )
         return tuple(sorted([own, *members], key=lambda each: (each.label, each.id)))
 
+    async def watchers_of_others(self) -> list[Watchers | None]:
+        """Return what each other member tells of its watchers; None for one that does not."""
+        own_id = self._driver.node.config.member_id
+        others = [each for each in self._roster.contacts.values() if each.id != own_id]
+        told = dict[int, Watchers | None]()
+
+        async def add(contact: Contact) -> None:
+            with trio.move_on_after(PEER_S):
+                told[contact.id] = await trio.to_thread.run_sync(
+                    self._ask_watchers, contact, abandon_on_cancel=True
+                )
+
+        async with trio.open_nursery() as nursery:
+            for contact in others:
+                nursery.start_soon(add, contact)
+        return [told.get(each.id) for each in others]
+
+    def _ask_watchers(self, contact: Contact) -> Watchers | None:
+        """Blocks. The question for its vitals tells why a member gives no answer."""
+        for url in contact.urls:
+            with suppress(*_NO_REPORT):
+                place, timeout_s = peer_place(self._config, url), PEER_S / len(contact.urls)
+                return from_json(Watchers, ask(place, "GET", WATCHERS_PATH, timeout_s=timeout_s))
+        return None
+
     def _listed(self, member_id: int, name: str) -> Member:
         known = self._driver.node.state.members.get(member_id)
         role = MemberRole.VOTER if known is None else MemberRole(known.role)
@@ -121,7 +149,7 @@ class Examiner:
             try:
                 place, timeout_s = peer_place(self._config, url), PEER_S / len(contact.urls)
                 vitals = from_json(Vitals, ask(place, "GET", VITALS_PATH, timeout_s=timeout_s))
-            except (ReachError, HTTPException, TypeError, ValueError, RecursionError) as error:
+            except _NO_REPORT as error:
                 member = member._replace(error=_reason(error))
                 continue
             if vitals.id != member.id:

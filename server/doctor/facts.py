@@ -2,12 +2,14 @@
 
 Members of different releases exchange these: a reader ignores unknown fields, and a new field needs
 a default. Clients without a user may read them, so they hold no values, addresses or file names.
-Only `Usage.prefixes` has parts of keys. Ids are hexadecimal text.
+Only `Usage.prefixes` and `Facts.activity` have parts of keys. Ids are hexadecimal text.
 """
 
 from functools import cache
 from types import UnionType
 from typing import Any, Final, NamedTuple, TypeVar, cast, get_args, get_origin, get_type_hints
+
+from server.doctor.activity import Activity
 
 T = TypeVar("T")
 
@@ -96,6 +98,8 @@ class Vitals(NamedTuple):
     """Number of its folders with old files that may hold writes which the cluster lacks."""
     raft_engine: str = ""
     """Its `--raft-engine`; releases before 0.2.0 do not say."""
+    disarms_nospace: bool = False
+    """Whether it ends the alarm NOSPACE by itself once there is room."""
 
 
 class Member(NamedTuple):
@@ -163,6 +167,8 @@ class Facts(NamedTuple):
     usage: Usage | None = None
     counted_percent: int = 100
     """Less while `usage` is being counted."""
+    activity: Activity | None = None
+    """Comes with `usage`; releases before 0.2.0 have none."""
 
     @property
     def reports(self) -> list[Vitals]:
@@ -211,6 +217,11 @@ def from_json(kind: type[T], document: object) -> T:
 def printable(text: str) -> str:
     """Return a text with escapes for all that could control a terminal, or cannot be encoded."""
     return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def printable_bytes(data: bytes) -> str:
+    """Return the same for a part of a key."""
+    return printable(data.decode("utf-8", "backslashreplace"))
 
 
 _fields_of = cache(get_type_hints)

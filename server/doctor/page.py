@@ -15,10 +15,12 @@ from importlib.resources import files
 
 from net.transport.http1 import Http1Response
 from server.doctor import tables
-from server.doctor.diagnosis import Finding, diagnose, headline, verdict
+from server.doctor.activity import Activity
+from server.doctor.diagnosis import QUOTA_WARNING_PERCENT, Finding, diagnose, headline, verdict
 from server.doctor.facts import Facts
 from server.doctor.history import Sample
 from server.doctor.plots import plots
+from server.doctor.wording import percent
 
 
 def status_page(facts: Facts, samples: Sequence[Sample], *, is_day: bool = False) -> Http1Response:
@@ -41,6 +43,7 @@ def status_page(facts: Facts, samples: Sequence[Sample], *, is_day: bool = False
 <section class="figures">{_figures(facts, findings)}</section>
 <section><h2>Members</h2>{_members(facts, findings)}</section>
 <section><h2>What fills the quota</h2>{_usage(facts)}</section>
+<section><h2>Who writes</h2>{_activity(facts.activity)}</section>
 <section><nav>{_ranges(is_day)}</nav><h2>History of {name}</h2>
 <div class="plots">{plots(samples) or "<p>The member has only just started.</p>"}</div></section>
 </main><script>{script}</script></body></html>
@@ -121,6 +124,23 @@ def _usage(facts: Facts) -> str:
         )
     table = _table("usage", tables.USAGE_COLUMNS, rows) if rows else ""
     return f"{table}<p>{_with_code(tables.usage_caption(facts))}</p>"
+
+
+def _activity(activity: Activity | None) -> str:
+    if activity is None:
+        return "<p>Not measured.</p>"
+    rows: list[str] = []
+    for row in tables.active_rows(activity):
+        name, *texts = tables.activity_row(activity, row)
+        share = percent(row.live_bytes, row.limit_bytes)
+        mark = "critical" if share >= 100 else "warning" if share >= QUOTA_WARNING_PERCENT else ""
+        cells = "".join(
+            _cell(title, text, mark if title == "Limit used" else "")
+            for title, text in zip(tables.ACTIVITY_COLUMNS[1:], texts, strict=True)
+        )
+        rows.append(f'<th scope="row">{escape(name)}</th>{cells}')
+    table = _table("activity", tables.ACTIVITY_COLUMNS, rows) if rows else ""
+    return f"{table}<p>{_with_code(tables.activity_caption(activity))}</p>"
 
 
 def _cell(title: str, text: str, mark: str = "") -> str:

@@ -19,16 +19,19 @@ from net.etcd.maintenance import DoctorRequest
 from net.pb import doctor_pb2 as pb
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
+from server.doctor.activity import Activity
 from server.doctor.census import Census
 from server.doctor.examiner import Examiner
 from server.doctor.facts import Facts, to_json
 from server.doctor.history import History
+from server.doctor.meter import Meter
 from server.doctor.page import status_page
+from server.doctor.readings import Readings
 from server.http.documents import document
-from server.http.endpoint import VITALS_PATH
+from server.http.endpoint import VITALS_PATH, WATCHERS_PATH
 
 WAITING_MAX: Final = 16
-"""Of pages, and as many of calls: readers of the page cannot shut out doctor."""
+"""Each of pages, calls and members' questions: readers of the page cannot shut out doctor."""
 
 
 class DoctorService:
@@ -42,7 +45,11 @@ class DoctorService:
         nursery: trio.Nursery,
         wake: Callable[[], None],
         boundary: Boundary = NO_BOUNDARY,
+        *,
+        meter: Meter | None = None,
     ) -> None:
+        """Only programs written for release 0.1.1 omit `meter`; rates then begin with this call."""
+        self._meter = meter or Meter(node, Readings(node), "", examiner.watchers_of_others)
         self._boundary = boundary
         self._node = node
         self._examiner = examiner
@@ -52,14 +59,17 @@ class DoctorService:
         self._census = Census(node, nursery, boundary)
         self._pages = trio.Semaphore(WAITING_MAX)
         self._calls = trio.Semaphore(WAITING_MAX)
+        self._questions = trio.Semaphore(WAITING_MAX)
 
     def answer(self, request: Http1Request) -> Http1Response | Http1Pending:
-        """Answer a GET of the vitals or the page."""
+        """Answer a GET of the vitals, the watchers or the page."""
         if request.path == VITALS_PATH:
             return document(to_json(self._examiner.vitals()))
         pending, is_day = Http1Pending(), request.query.get("history") == ["day"]
-        work = partial(self._page, pending, is_day)
-        if self._start(self._pages, work, Entrance.HTTP, pending.abort):
+        places, work = self._pages, partial(self._page, pending, is_day)
+        if request.path == WATCHERS_PATH:
+            places, work = self._questions, partial(self._tell_watchers, pending)
+        if self._start(places, work, Entrance.HTTP, pending.abort):
             return pending
         text = b"Too many requests wait for this page. Try again in a few seconds.\n"
         return Http1Response(HTTPStatus.TOO_MANY_REQUESTS, text)
@@ -68,6 +78,8 @@ class DoctorService:
         """Begin a call. Raises protobuf's DecodeError."""
         if asked.method == "Examine":
             work = partial(self._examine, asked, pb.ExamineRequest.FromString(asked.message))
+        elif asked.refusal is None and asked.method == "Top":
+            work = partial(self._top, asked, pb.TopRequest.FromString(asked.message))
         elif asked.refusal is None:
             work = partial(self._count, asked, pb.CountHistoryRequest.FromString(asked.message))
         else:
@@ -97,10 +109,31 @@ class DoctorService:
 
     async def _facts(self, *, is_root: bool) -> Facts:
         usage, counted_percent = await self._census.usage()
-        facts = await self._examiner.examine()
-        if usage is not None and self._node.state.auth.enabled and not is_root:
-            usage = usage._replace(prefixes=None)
-        return facts._replace(usage=usage, counted_percent=counted_percent)
+        measured: list[Activity] = []
+
+        async def measure() -> None:
+            measured.append(await self._meter.activity())
+
+        # At the same time, since each waits for a member that does not answer.
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(measure)
+            facts = await self._examiner.examine()
+        (activity,) = measured
+        if self._node.state.auth.enabled and not is_root:
+            usage = usage and usage._replace(prefixes=None)
+            activity = activity.without_names()
+        return facts._replace(usage=usage, counted_percent=counted_percent, activity=activity)
+
+    async def _tell_watchers(self, pending: Http1Pending) -> None:
+        watchers = await self._meter.watchers()
+        if pending.is_wanted:
+            pending.answer(document(to_json(watchers)))
+
+    async def _top(self, asked: DoctorRequest, _request: pb.TopRequest) -> None:
+        activity = await self._meter.activity()
+        if not asked.call.over:
+            response = pb.TopResponse(activity=json.dumps(to_json(activity)).encode())
+            asked.call.reply(response.SerializeToString())
 
     async def _page(self, pending: Http1Pending, is_day: bool) -> None:
         facts, history = await self._facts(is_root=False), self._history

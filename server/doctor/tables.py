@@ -3,9 +3,10 @@
 from typing import Final, NamedTuple
 
 from server.configuration.memory import size_text
+from server.doctor.activity import ORDERS, Activity, Row
 from server.doctor.diagnosis import clock_offset_ms
-from server.doctor.facts import VOTER, Facts, Member, Prefix
-from server.doctor.wording import counted, percent, prefix_text, span_text
+from server.doctor.facts import VOTER, Facts, Member, Prefix, printable
+from server.doctor.wording import counted, percent, prefix_text, rate_text, span_text
 
 NOTHING: Final = "-"
 MEMBER_COLUMNS: Final[dict[str, tuple[str, ...]]] = {
@@ -24,6 +25,10 @@ MEMBER_COLUMNS: Final[dict[str, tuple[str, ...]]] = {
 }
 """Each title, with the checks whose findings mark its cells."""
 USAGE_COLUMNS: Final = ("Prefix", "Size", "Keys", "Old versions", "Max versions")
+ACTIVITY_COLUMNS: Final = ("Resource", "Writes/s", "Written/s", "Watchers", "Limit used", "Writer")
+ACTIVITY_ROWS: Final = {"writes": 6, "bytes": 3, "limit": 3, "watchers": 3}
+"""How many of the leading resources by each order are shown."""
+_USUAL_ROOT: Final = "/registry/"
 
 
 class Figure(NamedTuple):
@@ -130,3 +135,56 @@ def usage_caption(facts: Facts) -> str:
     if facts.usage.prefixes is None:
         text += " Auth is enabled, so only `trine doctor --user root` shows prefixes."
     return text
+
+
+def active_rows(activity: Activity) -> list[Row]:
+    """Return the resources with the most writes, the fullest limits and the most watchers."""
+    rows: list[Row] = []
+    for order, count in ACTIVITY_ROWS.items():
+        # Each kube-apiserver has one watcher on each resource, which is no news.
+        measure, usual = ORDERS[order], activity.members if order == "watchers" else 0
+        notable = (row for row in activity.rows if measure(row) > usual)
+        rows += sorted(notable, key=measure, reverse=True)[:count]
+    return list(dict.fromkeys(rows))
+
+
+def activity_row(activity: Activity, row: Row) -> list[str]:
+    """Return the cells of `ACTIVITY_COLUMNS`."""
+    return [
+        resource_text(row),
+        rate_text(activity.per_s(row.writes)),
+        size_text(round(activity.per_s(row.written_bytes))),
+        f"{row.watchers:,}",
+        limit_text(row),
+        printable(", ".join(row.writers)) or NOTHING,
+    ]
+
+
+def activity_caption(activity: Activity) -> str:
+    """Return the totals, and where to see more."""
+    is_hidden = activity.resources and not activity.rows
+    more = "Only `trine top --user root` shows" if is_hidden else "`trine top` shows all"
+    return (
+        f"{rate_text(activity.per_s(activity.total.writes))} writes a second in the last "
+        f"{span_text(activity.window_ms / 1000)}; {watchers_caption(activity)}. {more} resources."
+    )
+
+
+def watchers_caption(activity: Activity) -> str:
+    """Return the number of watchers, and of the members that have told theirs."""
+    text = counted(activity.total.watchers, "watcher")
+    if activity.members_asked < activity.members:
+        return f"{text} on {activity.members_asked} of {activity.members} members"
+    return f"{text} on {activity.members} members" if activity.members > 1 else text
+
+
+def resource_text(row: Row) -> str:
+    """Return a resource as kubectl names it, with its tenant; other keys by their prefix."""
+    if not row.name:
+        return prefix_text(row.prefix)
+    return row.name if row.root == _USUAL_ROOT else f"{row.name} in {row.root}"
+
+
+def limit_text(row: Row) -> str:
+    """Return how much of its limit a resource uses."""
+    return f"{percent(row.live_bytes, row.limit_bytes)} %" if row.limit_bytes else NOTHING

@@ -114,6 +114,7 @@ class Instruments:
             refused=self._refused(),
             lost_writes=metrics.lost_writes,
             raft_engine=self._config.raft_engine,
+            disarms_nospace=driver.node.config.disarms_nospace,
         )
 
     def _refused(self) -> tuple[Refused, ...]:

@@ -16,6 +16,11 @@ def percent(part: int, whole: int) -> int:
     return part * 100 // whole if whole > 0 else 0
 
 
+def rate_text(per_s: float) -> str:
+    """Return `0`, `0.2`, `50`, `1,200`."""
+    return f"{max(per_s, 0.1):.1f}" if 0 < per_s < 9.95 else f"{per_s:,.0f}"
+
+
 def counted(count: int, noun: str) -> str:
     """Return `1 key`, `1,200 keys`."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"

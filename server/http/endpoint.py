@@ -46,13 +46,19 @@ if TYPE_CHECKING:
 
 RENEWALS = "/etcdserverpb.Lease/LeaseKeepAlive"
 VITALS_PATH = "/control/vitals"
+WATCHERS_PATH = "/control/watchers"
 BARRIER_MS = 5_000
 """How long a health probe waits for a linearizable read."""
 DISK_ERROR = "the disk of this member does not complete a sync"
 
 
 _FOR_CLIENTS = (Role.CLIENT, Role.CLIENT_HTTP)
-_STATUS_PATHS = ((Role.HTTP, "/"), (Role.HTTP, "/status"), (Role.PEER, VITALS_PATH))
+_STATUS_PATHS = (
+    (Role.HTTP, "/"),
+    (Role.HTTP, "/status"),
+    (Role.PEER, VITALS_PATH),
+    (Role.PEER, WATCHERS_PATH),
+)
 _ALL = Access()
 StatusPages = Callable[[Http1Request], Http1Response | Http1Pending | None]
 
@@ -238,6 +244,7 @@ class HttpEndpoint:
 
     def _scrape(self) -> Http1Response:
         """Answer /metrics. Imported at the first one: prometheus-client is a tenth of a start."""
+        from server.http.metric_resources import ResourceFamilies
         from server.http.metrics import CONTENT_TYPE, Exposition
 
         if self._exposition is None:
@@ -246,6 +253,7 @@ class HttpEndpoint:
                 member_id=self._identity.member_id,
                 cluster_version=ETCD_VERSION,
                 refresh=self.refresh,
+                more=(ResourceFamilies(self._driver.node),),
             )
         return Http1Response(200, self._exposition.text(), CONTENT_TYPE)
 

@@ -50,12 +50,14 @@ class Exposition(Collector):
     member_id: int | None = None
     cluster_version: str | None = None
     refresh: Callable[[], None] = _unchanged
+    more: tuple[Collector, ...] = attrs.field(default=(), kw_only=True)
     _registry: CollectorRegistry = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
         self._registry = CollectorRegistry(auto_describe=False)
         self._registry.register(self)
-        self._registry.register(_ProcessMore())
+        for collector in (*self.more, _ProcessMore()):
+            self._registry.register(collector)
         ProcessCollector(registry=self._registry)
 
     def text(self) -> bytes:

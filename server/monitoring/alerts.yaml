@@ -103,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.job }} refuses writes, because the quota or the disks were full.'
-          description: trine doctor says which, and what fills the quota. Make room, then run etcdctl alarm disarm.
+          description: trine doctor says which, and what fills the quota. Make room, then run etcdctl alarm disarm, unless the members have --quota-auto-disarm.
 
       - alert: TrineCorrupt
         expr: |
@@ -124,6 +124,17 @@ groups:
         annotations:
           summary: '{{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota. At 100% it refuses writes.'
           description: trine doctor shows what fills it. Delete keys, run trine compact, or raise --quota-backend-bytes.
+
+      - alert: TrineLimitNearlyReached
+        expr: |
+          max by (job, prefix) (
+            trine_limit_used_bytes{job="trine"} / trine_limit_bytes{job="trine"}
+          ) >= 0.8
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.prefix }} in {{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit. At 100% new keys are refused.'
+          description: trine top shows who writes there. Stop that client and delete what it made, or raise the limit with trine quota set.
 
       - alert: TrineCompactionLag
         expr: |

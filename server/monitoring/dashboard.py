@@ -67,6 +67,15 @@ _SECTIONS: Final = {
         _Plot("History that a compaction would free", "bytes", "trine_history_bytes@"),
         _Plot("Compaction lag, in revisions", "short", "trine_uncompacted_revisions@"),
     ),
+    "Resources": (
+        _Plot("Largest resources, with history", "bytes",
+              "topk(10, max by (prefix) (trine_resource_bytes@ + trine_resource_history_bytes@))",
+              "{{prefix}}"),
+        _Plot("Writes by resource", "wps",
+              "topk(10, max by (prefix) (rate(trine_resource_writes_total@[])))", "{{prefix}}"),
+        _Plot("Limits used", "percentunit",
+              "max by (prefix) (trine_limit_used_bytes@ / trine_limit_bytes@)", "{{prefix}}"),
+    ),
     "Raft": (
         _Plot("Leader changes in 15 minutes", "short",
               "increase(etcd_server_leader_changes_seen_total@[15m])"),

@@ -22,6 +22,7 @@ from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.configuration.config import Config
 from server.configuration.memory import memory_use
 from server.doctor.history import SAMPLE_S
+from server.doctor.readings import Readings
 from server.doctor.vitals import Instruments
 from server.http.endpoint import HttpEndpoint
 from server.management.tables import Tables
@@ -64,6 +65,7 @@ class MemberMonitor:
         self._free_bytes = partial(free_bytes, where, log)
         self._threads = BlockedThreads(log)
         self._instruments = Instruments(opened.driver, config, self._free_bytes, opened.greeter)
+        self._readings = Readings(opened.driver.node)
         self._log = log
         self._memory = LowMemory(log)
         self._pages = HugePages(log)
@@ -89,6 +91,7 @@ class MemberMonitor:
         self._ticks += 1
         self._quota_log.tick()
         self._timekeeper.tick()
+        self._readings.tick()
         is_sample_due = not self._ticks % SAMPLE_S
         if is_sample_due:
             self._instruments.history.add(self._instruments.sample())
@@ -140,6 +143,7 @@ class MemberMonitor:
     def doctor(self) -> DoctorService:
         """What answers the doctor and the status page; its code is loaded at the first use."""
         from server.doctor.examiner import Examiner
+        from server.doctor.meter import Meter
         from server.doctor.service import DoctorService
 
         driver, config, endpoint = self._opened.driver, self._config, self._endpoint
@@ -153,7 +157,10 @@ class MemberMonitor:
         )
         history = self._instruments.history
         wake, boundary = endpoint.port.wake, endpoint.port.boundary
-        return DoctorService(driver.node, examiner, history, self._nursery, wake, boundary)
+        meter = Meter(driver.node, self._readings, config.name, examiner.watchers_of_others)
+        return DoctorService(
+            driver.node, examiner, history, self._nursery, wake, boundary, meter=meter
+        )
 
     @cached_property
     def history(self) -> HistoryService:

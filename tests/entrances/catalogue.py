@@ -104,7 +104,7 @@ _VIEWS = ("/members", "/control/cluster", "/control/describe")
 _PAGES = {
     Listener.CLIENT: (*_PROBES, "/debug/vars"),
     Listener.METRICS: (*_PROBES, "/", "/status"),
-    Listener.PEER: (*_VIEWS, "/control/vitals"),
+    Listener.PEER: (*_VIEWS, "/control/vitals", "/control/watchers"),
     Listener.SOCKET: (*_PROBES, *_VIEWS, "/", "/status"),
 }
 

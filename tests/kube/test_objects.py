@@ -1,10 +1,15 @@
-"""What a real kube-apiserver has stored is read as kubectl shows it.
+"""What a real kube-apiserver stores is read as kubectl shows it, and `trine top` names who writes.
 
 `--rewrite` renews the corpus of tests/server/objects.
 """
 
 import json
+import re
+import threading
+import time
 from base64 import b64encode
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -13,6 +18,7 @@ import yaml
 from server.objects.envelope import Encoding, Encryption, encoding_of, encryption_of
 from server.objects.metadata import writer_of
 from server.objects.trees import tree_of
+from tests.kube.apiserver import HEADERS
 from tests.kube.store import contents
 from tests.kube.world import wait_for
 from tests.support.kv_commands import call
@@ -116,3 +122,28 @@ def test_each_version_names_its_writer_also_within_one_second(shop, key, path):
         changed["metadata"].setdefault("labels", {})[manager] = str(turn)
         shop.server.call("PUT", f"{path}?fieldManager={manager}", changed)
         assert writer_of(contents(shop.store, key)[key].value, before) == manager
+
+
+def test_trine_top_names_resource_and_writer_of_a_loop(shop):
+    stopped = threading.Event()
+
+    def update():
+        widget, due_s = json.loads(shop.server.get(f"{WIDGETS}/w")), time.monotonic()
+        with closing(shop.server.connection()) as link:
+            while not stopped.wait(max(0, (due_s := due_s + 0.02) - time.monotonic())):
+                widget["spec"]["count"] += 1
+                link.request("PUT", f"{WIDGETS}/w?fieldManager=loop", json.dumps(widget), HEADERS)
+                widget = json.load(link.getresponse())
+
+    def first_row():
+        return call("top", f"--endpoints={shop.store.endpoint}").out.decode().splitlines()[4]
+
+    with ThreadPoolExecutor() as pool:
+        began_s, loop = time.monotonic(), pool.submit(update)
+        try:
+            # Its one watcher is kube-apiserver's cache.
+            assert wait_for(lambda: re.match(r"widgets\.example\.com .* 1 +loop", first_row()))
+            print(f"\nnamed after {time.monotonic() - began_s:.1f} s")
+        finally:
+            stopped.set()
+        loop.result()

@@ -158,7 +158,7 @@ def test_an_rpc_lets_in_whom_its_row_names(users, name):
 
 
 def body_for(path, **fields):
-    reads = ("/control/cluster", "/control/describe", "/control/vitals")
+    reads = ("/control/cluster", "/control/describe", "/control/vitals", "/control/watchers")
     is_posted = path.startswith(("/control/", "/join")) and path not in reads
     return json.dumps(fields) if is_posted else None
 

@@ -51,7 +51,7 @@ def test_a_fault_in_a_count_leaves_no_usage_and_the_next_call_counts_again() -> 
     async def play() -> None:
         async with trio.open_nursery() as nursery:
             census = Census(Node(state, CONFIG), nursery, Boundary(SILENT, counts))
-            with swapped(core_usage, "prefix_of", lambda _: 1 // 0):
+            with swapped(core_usage, "key_bytes", lambda _: 1 // 0):
                 assert (await census.usage(), counts["http"]) == ((None, 0), 1)
             assert (await census.usage())[0].total.keys == 1
 

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from server.configuration.settings import ALL_FLAGS
+from server.doctor.activity import Activity, Limit, Rewritten, Row
 from server.doctor.diagnosis import diagnose
 from server.doctor.facts import (
     OLDER_RELEASE,
@@ -45,7 +46,23 @@ def silent(name: str, error: str = "connection refused") -> Member:
 
 GROWN = {"usage": usage("/a/", 100_000), "history_bytes": GIB // 8, "uncompacted_revisions": 9}
 NOSPACE = (Alarm("NOSPACE", "a"),)
+
+
+def active(**changes: Any) -> Activity:
+    return Activity("node-a", 9, 2 * GIB, GIB // 4, 5_000, Row())._replace(**changes)
+
+
 SICK = [
+    ("critical nospace", "The alarm then ends by itself",
+     cluster(member("b", disarms_nospace=True), alarms=NOSPACE, used_bytes=2 * GIB)),
+    ("warning limit", "/a/ uses 80 % of its limit of 100 B",
+     cluster(activity=active(limits=(Limit("/a/", 80, 100),)))),
+    ("critical limit", "A prefix has reached its limit",
+     cluster(activity=active(limits=(Limit("/a/", 100, 100), Limit("/b/", 9, 9))).without_names())),
+    ("note rewrites", "One key in /a/ is rewritten 50 times a second by loop: 5.7 MiB",
+     cluster(activity=active(rewritten=(Rewritten("/a/", 50, 10_000, "loop"),)))),
+    ("warning rewrites", "One key is rewritten 50 times a second: 600.0 MiB",
+     cluster(activity=active(rewritten=(Rewritten("/a/", 50, 1 << 20, "x"),)).without_names())),
     ("critical quorum, warning down, warning down", "node-a reaches 1 of 3 voters",
      cluster(member("a", linked=(), leader=""), silent("b"), silent("c"))),
     ("warning down", "One more failure stops the cluster.",
@@ -111,6 +128,7 @@ SICK = [
      on_b(slow_watchers=2, recent=Recent(watchers_stay_behind=True))),
 ]  # fmt: skip
 WELL = [
+    cluster(activity=active(limits=(Limit("/a/", 79, 100),))),
     cluster(),
     cluster(member("b", recent=Recent(compaction_keeps_up=True)), **GROWN),
     cluster(**GROWN | {"history_bytes": 0}),
@@ -151,9 +169,14 @@ def test_names_and_prefixes_stay_text_on_the_page() -> None:
     text = '"><img src=x></title>`<u>`'
     named = member("a", version=text, is_disk_full=True)._replace(name=text)
     facts = cluster(named, silent("c", text), **GROWN | {"usage": usage(text, 100_000)})
+    row, limit = Row(text, writes=1, writers=(text,)), Limit(text, 1, 1)
+    facts = facts._replace(
+        activity=active(rows=(row,), limits=(limit,), rewritten=(Rewritten(text, 50, 1, text),))
+    )
     page = Document.of(status_page(facts, ()).body.decode())
     assert [*page.all("img"), *page.all("u")] == []
     assert text in page.one("table", class_="usage").text
+    assert page.one("table", class_="activity").text.count(text) == 2
 
 
 def test_vitals_of_other_releases_are_read_and_control_no_terminal() -> None:

@@ -55,6 +55,8 @@ CASES: list[tuple[str, str, Changes]] = [
         **HOURLY, **BUSY, "etcd_debugging_mvcc_compact_revision": "0+40000", CERTIFICATE: "3e6+0",
         "trine_backup_last_success": "1500+0", "trine_slow_requests_total": "0+9",
     }),
+    ("", "healthy", {"trine_limit_used_bytes": "799+0"}),
+    ("LimitNearlyReached", "healthy", {"trine_limit_used_bytes": "800+0"}),
     ("NotScraped", "nothing", {}),
     ("NoSpace QuotaNearlyFull CompactionLag", "overgrown", {}),
     ("", "mended", {}),
@@ -97,7 +99,9 @@ CASES: list[tuple[str, str, Changes]] = [
 def recorded(etcdctl: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Scrapes]:
     PROMTOOL.path()  # Without it, no member needs to start.
     quota = f"--quota-backend-bytes={16 << 20}"
-    cluster = Cluster.of(tmp_path_factory.mktemp("recorded"), etcdctl, 3, quota)
+    cluster = Cluster.of(
+        tmp_path_factory.mktemp("recorded"), etcdctl, 3, quota, "--quota-prefix=/a/=1000"
+    )
     first, second, third = cluster.members
     found: dict[str, Scrapes] = {"nothing": [], "all down": [{"up": 0}] * 3}
 
