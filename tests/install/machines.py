@@ -17,7 +17,7 @@ _BOOT = """
 mkdir upper work root
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 mount -t proc proc root/proc
-exec chroot root tini -- sh -c 'echo up; exec cat'
+exec chroot root $(test ! -e root/usr/bin/tini || echo tini --) sh -c 'echo up; exec cat'
 """
 
 
@@ -54,7 +54,7 @@ def new_machine(clean_root, directory, entering):
         shutil.copy(Path(__file__).with_name("systemctl.py"), machine.root / "usr/bin/systemctl")
         # Debian's packages must start no service while apt-get sees the real network.
         policy = machine.root / "usr/sbin/policy-rc.d"
-        policy.write_text("#!/bin/sh\nexit 101\n")
+        policy.write_text('#!/bin/sh\n[ "$1" = trine.service ] || exit 101\n')
         os.chmod(policy, 0o755)
         yield machine
 

@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """Stands in for systemctl on the machines of `machines.py`, where systemd does not run.
 
-It follows a unit's ExecStart, EnvironmentFile, User, Type=notify, WatchdogSec and ProtectSystem.
+It follows a unit's ExecStart, ExecReload, EnvironmentFile, User, Type=notify, WatchdogSec and
+ProtectSystem, and enables a unit by its link.
 """
 
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -13,10 +15,19 @@ import time
 from pathlib import Path
 
 
-def start(name, pid_file):
+def file_of(name):
     files = (Path(f"{top}/lib/systemd/system/{name}.service") for top in ("/usr/local", ""))
-    lines = next(filter(Path.exists, files)).read_text().splitlines()
-    unit = dict(line.split("=", 1) for line in lines if "=" in line)
+    return next(filter(Path.exists, files))
+
+
+def unit_of(name):
+    return dict(
+        line.split("=", 1) for line in file_of(name).read_text().splitlines() if "=" in line
+    )
+
+
+def start(name, pid_file):
+    unit = unit_of(name)
     script = [f". {unit['EnvironmentFile']}"] if "EnvironmentFile" in unit else []
     if unit.get("ProtectSystem") == "strict":
         writable = (f"/var/lib/{unit['StateDirectory']}", unit["ReadWritePaths"].lstrip("-"))
@@ -51,10 +62,24 @@ def stop(pid_file):
     pid_file.unlink()
 
 
-def main(verb, *words):
-    name = words[-1].removesuffix(".service") if words else ""
+def main(*words):
+    verb, *names = (word for word in words if not word.startswith("-"))
+    name = names[-1].removesuffix(".service") if names else ""
     pid_file = Path(f"/run/{name}.pid")
+    link = Path(f"/etc/systemd/system/multi-user.target.wants/{name}.service")
     was_running = pid_file.exists()
+    if verb == "is-active":
+        sys.exit(0 if was_running else 3)
+    if verb == "is-enabled":
+        print("enabled" if link.is_symlink() else "disabled")
+    if verb in ("enable", "disable"):
+        link.unlink(missing_ok=True)
+    if verb == "enable":
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.symlink_to(file_of(name))
+    if verb == "reload":
+        command = unit_of(name)["ExecReload"].replace("${MAINPID}", pid_file.read_text())
+        subprocess.run(shlex.split(command), check=True)
     if "--now" in words:
         verb = {"enable": "start", "disable": "stop"}[verb]
     if was_running and verb in ("stop", "restart", "try-restart"):

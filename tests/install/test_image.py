@@ -114,3 +114,12 @@ def test_the_manifest_that_kubeadm_writes_runs_in_the_image(built, bundle, netwo
     ):
         until(lambda: all(get(network, 0, 12381, each["path"]) for each in probes), "a probe fails")
         until(lambda: any(files.glob("var/backups/trine/*.db")), "there is no backup")
+
+
+def test_the_image_lacks_no_update_of_debian(bundle, network, tmp_path):
+    with new_machine(bundle / "rootfs", tmp_path / "a", network.entering(0)) as machine:
+        shutil.copy("/etc/resolv.conf", machine.root / "etc")
+        machine.run("mknod -m 666 /dev/null c 1 3")
+        fetched = machine.run("apt-get update --error-on=any")
+        assert ("-security" in fetched, "-updates" in fetched) == (True, True)
+        assert "\nInst " not in machine.run("apt-get --simulate dist-upgrade")
