@@ -122,6 +122,12 @@ class EtcdDirectory:
         return {self.log.member_id, *self.members}
 
     @property
+    def may_lack_commits(self) -> bool:
+        """Whether records behind a tear in the log call entries committed that it has cut off."""
+        tear = self.log.tear
+        return tear is not None and tear.commit_index > self.database.index + len(self._entries)
+
+    @property
     def torn_end(self) -> str:
         """A sentence on the entries that a tear in the log has cut off; "" if there is no tear."""
         tear, kept = self.log.tear, self.database.index + len(self._entries)
@@ -131,7 +137,7 @@ class EtcdDirectory:
             f"{tear.path} has a torn write at {tear.at}, as after a power loss. As in etcd, the "
             f"data ends with entry {kept}"
         )
-        if tear.commit_index > kept:
+        if self.may_lack_commits:
             return (
                 f"{cut}. But later records say that entry {tear.commit_index} was committed: "
                 "acknowledged writes may be lost, so restart clients that watch or cache"

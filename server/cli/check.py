@@ -20,6 +20,7 @@ from core.model.members import BrokenMemberError, from_rows
 from core.mvcc.loading import BrokenStateError, load
 from net import journal
 from net.backup import snapshot
+from net.backup.etcd_source import EtcdDirectory
 from net.backup.opening import Kind, has_hash, kind_of, open_source
 from net.disk import Disk, RealDisk
 from net.encryption.keys import KeyMissing
@@ -61,9 +62,9 @@ class Found:
 def check(path: str, wal_dir: str | None, write_out: str) -> None:
     """Check a data directory, a store or a snapshot at PATH for damage.
 
-    Stop the member first. PATH may also have the data of a stopped etcd, of kine, or of a running
-    k8s-dqlite. The exit code is 1 if there is damage, and 2 if a member is running on PATH or PATH
-    contains no data that can be read.
+    Stop the member first. PATH may also have the data of a stopped etcd, of kine, of a running
+    k8s-dqlite, or a backup of microk8s dbctl. The exit code is 1 if there is damage, and 2 if a
+    member is running on PATH or PATH contains no data that can be read.
     """
     if os.path.isdir(path) and _is_in_use(path):
         tell("check", f"a member is running on {path}: stop it, or save a snapshot and check that.")
@@ -116,6 +117,8 @@ def examine_foreign(path: str, disk: Disk) -> Iterator[Found]:
         with closing(open_source(path, disk, is_hashed=is_hashed)) as source:
             rows = list(source.rows())
             state, _ = load(source.facts(), rows)
+            if isinstance(source, EtcdDirectory) and source.torn_end:
+                yield Found("log", source.torn_end, is_damage=source.may_lack_commits)
     except StoreError as fault:
         yield Found("data", str(fault), is_damage=True)
         return

@@ -361,6 +361,7 @@ def test_an_empty_size_does_not_hide_the_committed_entries_behind_it(tmp_path: P
     told = trine("snapshot", "restore", str(directory), f"--data-dir={tmp_path}/d")
     assert told.code == 0
     assert "ends with entry 8. But later records say that entry 10 was committed" in told.err
+    assert trine("check", str(directory)).out.startswith("DAMAGE  log: ")
 
 
 def test_a_log_that_lacks_committed_entries_is_refused(tmp_path: Path) -> None:
