@@ -230,13 +230,13 @@ def needless(listing: Listing) -> list[str]:
     names = [each.name for each in listing.notes if is_stale(each)]
     for stretch in stretches_of(listing.files, [e for e in listing.notes if not is_stale(e)]):
         if stretch.bases:
-            names += (each.name for each in _before(stretch, stretch.bases[0].position))
+            names += (each.name for each in files_before(stretch, stretch.bases[0].position))
         else:
             names += (each.name for each in stretch.files if is_old(each))
     return names + [each.name + UNFINISHED for each in listing.unfinished if is_old(each)]
 
 
-def _before(stretch: Stretch, base: Position) -> Sequence[ChangesFile]:
+def files_before(stretch: Stretch, base: Position) -> Sequence[ChangesFile]:
     """Return the first files of a stretch, as many as leave it whole from a base to its end."""
     files = stretch.files
     count = next((at for at, each in enumerate(files) if not base.reaches(each.end)), len(files))

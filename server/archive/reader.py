@@ -300,6 +300,8 @@ class Archive:
             if header.end.revision < revision:
                 return read(segment, revision)
             if chain is not None and _chain_at(segment, revision) != chain:
+                if revision == start.revision:  # Then another backup may fit these segments.
+                    raise BackupError(f"the backup at revision {revision} has another history")
                 raise DamagedError(f"it has another history up to revision {revision}")
             result = read(segment, revision)
             revision, chain = header.end.revision, header.end.chain

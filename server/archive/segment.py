@@ -37,8 +37,8 @@ MAGIC: Final = b"trinechg"
 FORMAT: Final = 1
 _HEADER: Final = Struct(">8sH3Q" + "qQ4q" * 2 + "q")
 _SIZES: Final = Struct(">4I")
-_CHECKED: Final = _HEADER.size + _SIZES.size
-_BODY: Final = _CHECKED + 4
+CHECKSUM_AT: Final = _HEADER.size + _SIZES.size
+_BODY: Final = CHECKSUM_AT + 4
 _THREE: Final = Struct(">3I")
 _FOUR: Final = Struct(">4q")
 _SETTINGS: Final = Struct(">2qI")
@@ -113,8 +113,8 @@ class Stored:
 
     def __init__(self, content: bytes) -> None:
         view = memoryview(content)
-        checksum = zlib.crc32(view[_BODY:], zlib.crc32(view[:_CHECKED]))
-        if checksum != int.from_bytes(view[_CHECKED:_BODY]):
+        checksum = zlib.crc32(view[_BODY:], zlib.crc32(view[:CHECKSUM_AT]))
+        if checksum != int.from_bytes(view[CHECKSUM_AT:_BODY]):
             raise DamagedError("its checksum is wrong")
         fields = _HEADER.unpack_from(content)[2:]
         start, end = (

@@ -122,39 +122,42 @@ class Writer:
     # Where to begin.
 
     async def _resume(self) -> Cutter:
-        stored = await self._insist(partial(self._worker.run, self._newest_end))
+        ends = await self._insist(partial(self._worker.run, self._stored_ends))
         await self._host.catch_up()
-        known = self._host.status()
-        # With a directory for each member, the end that the last writer told is in another one.
-        ends = [*filter(None, [stored]), *([] if known is None else [(known.timeline, known.end)])]
-        for timeline, end in sorted(ends, key=lambda each: not known or each[0] != known.timeline):
+        if (known := self._host.status()) is not None:
+            stored = [end for timeline, end in ends if timeline == known.timeline]
+            # With a directory for each member, the last writer's end is in another one. But an end
+            # that the destination has passed may be that of disks which were put back.
+            if all(known.end.position.reaches(each.position) for each in stored):
+                stored.append(known.end)
+            ends = [*((known.timeline, each) for each in stored), *ends]
+        for timeline, end in dict.fromkeys(ends):
             if await self._continues(end):
                 self._log.info("this member continues the archive of changes",
                                timeline=timeline.id, revision=end.revision)  # fmt: skip
-                if known is not None and known.timeline == timeline:
-                    self._restorable_from_ms = known.restorable_from_ms
                 return Cutter(self._recorder, timeline, end)
         return self._begin(is_gap=bool(ends))
 
-    def _newest_end(self, storage: Storage) -> tuple[Timeline, Cut] | None:
-        """Return the end of the last readable file of this lineage. It runs in a thread."""
+    def _stored_ends(self, storage: Storage) -> list[tuple[Timeline, Cut]]:
+        """Return the readable end of each timeline of this lineage, the newest first."""
         files = [each for each in storage.listing().files if each.timeline[:2] == self._origin]
-        while stretches := stretches_of(files, ()):
-            file = max(stretches[-1].files, key=lambda each: (each.end, each.to_ms))
-            try:
-                ends = [each.header.end for each in storage.segments(file)]
-            except DamagedFileError:
-                files.remove(file)
-                self._damaged = self._damaged | {file}
-            else:
-                return file.timeline, max(ends, key=lambda each: (each.revision, each.mark))
-        return None
+        ends: dict[Timeline, Cut] = {}
+        for file in sorted(files, key=lambda each: (each.end, each.to_ms), reverse=True):
+            if file.timeline not in ends:
+                try:
+                    cuts = [each.header.end for each in storage.segments(file)]
+                except DamagedFileError:
+                    self._damaged = self._damaged | {file}
+                else:
+                    ends[file.timeline] = max(cuts, key=lambda each: (each.revision, each.mark))
+        return sorted(ends.items(), key=lambda each: each[1].mark.time_ms, reverse=True)
 
     async def _continues(self, end: Cut) -> bool:
-        self._recorder.tail.archived(end.revision, 0)
         proof = Proof(self._recorder, end)
         while (answer := proof.step()) is None:
             await trio.lowlevel.checkpoint()
+        if answer:
+            self._recorder.tail.archived(end.revision, 0)
         return answer
 
     def _begin(self, *, is_gap: bool) -> Cutter:
@@ -220,10 +223,11 @@ class Writer:
             storage.store(catalogue.file_of(header, token, len(encoded)), encoded)
 
         await self._insist(lambda: self._worker.add(partial(store, token_hex(TOKEN_BYTES))))
-        if self._stored is None:
-            self._is_untidy.set()
-        self._stored = header.timeline, end
         self._recorder.archived(*end.position)
+        is_first, self._stored = self._stored is None, (header.timeline, end)
+        if is_first:
+            await self._insist(self._survey)
+            self._is_untidy.set()
         await self._host.publish(header.timeline, end, self._restorable_from_ms)
 
     async def _insist(self, work: Callable[[], Awaitable[T]]) -> T:
@@ -250,11 +254,10 @@ class Writer:
     # Merging and pruning.
 
     async def _keep_tidy(self) -> None:
-        pause_s = TIDY_S
         while True:
-            with trio.move_on_after(pause_s):
+            with trio.move_on_after(TIDY_S):
                 await self._is_untidy.wait()
-            self._is_untidy, pause_s = trio.Event(), TIDY_S
+            self._is_untidy = trio.Event()
             try:
                 await self._tidy()
             except DamagedFileError as fault:
@@ -264,14 +267,16 @@ class Writer:
             except (BackupError, OSError) as fault:
                 self._log.warn("cannot merge or delete old files of the archive; trying again "
                                "later", reason=reason_of(fault))  # fmt: skip
-                if not self._restorable_from_ms and not self.lacks_backup:
-                    pause_s = RETRY_S_MAX
 
-    async def _tidy(self) -> None:
+    async def _survey(self) -> Listing:
         stored, backup_count = self._stored, self._backup_count
         listing = await self._worker.run(Storage.listing)
         if stored and (stored[0], backup_count) == (self.stored_timeline, self._backup_count):
             self._judge(listing, *stored)
+        return listing
+
+    async def _tidy(self) -> None:
+        listing = await self._survey()
         needless = catalogue.needless(listing)
         for name in needless:
             await self._worker.run(partial(Storage.delete, name=name))

@@ -42,6 +42,7 @@ SLOW_REQUESTS_MIN: Final = 10
 LEADER_CHANGES_MAX: Final = 5
 """A rolling restart of three members causes fewer."""
 CLOCK_OFFSET_MS_MAX: Final = 1_000
+ARCHIVE_LATE_S: Final = 120
 CERTIFICATE_WARNING_S: Final = 30 * DAY_S
 _NEED_CONSENT: Final = (Matter.CONSENT, Matter.OTHER_NEEDS_CONSENT)
 _LATELY: Final = f"in the last {span_text(RECENT_S)}"
@@ -278,6 +279,24 @@ def _backups(facts: Facts) -> Iterator[Finding]:
     elif failures := sum(each.recent.backup_failures for each in facts.reports):
         problem = f"{counted(failures, 'backup')} failed {_LATELY}."
         yield Finding("warning", "backup", problem, remedy)
+
+
+def _archive(facts: Facts) -> Iterator[Finding]:
+    if (newest := facts.archive) is None:
+        return
+    began_s = max(each.uptime_s for each in facts.reports if each.archive_interval_s)
+    age_s = facts.clock_s - newest.archive_until_s if newest.archive_until_s else began_s
+    if min(age_s, began_s) > 2 * newest.archive_interval_s + ARCHIVE_LATE_S:
+        yield Finding(
+            "warning", "archive",
+            f"The archive of changes has had no new segment for {span_text(age_s)}.",
+            "The members' logs say why. Check the space and the permissions of `--backup-dir`.",
+        )  # fmt: skip
+    if any(each.recent.archive_gaps for each in facts.reports):
+        yield Finding(
+            "warning", "archive", f"The archive of changes got a gap {_LATELY}.",
+            "`trine backup list` shows which times cannot be restored. A new backup closes it.",
+        )  # fmt: skip
 
 
 def _client_certificates(facts: Facts) -> Iterator[Finding]:
@@ -555,6 +574,7 @@ _CLUSTER_RULES: Final = (
     _limits,
     _rewrites,
     _backups,
+    _archive,
     _client_certificates,
     _versions,
     _upgrade,

@@ -41,6 +41,7 @@ class Recent(NamedTuple):
     """Whether compactions repeat, and have left only history of these minutes."""
     watchers_stay_behind: bool = False
     """Whether some watcher was behind at each sample of the last minute."""
+    archive_gaps: int = 0
 
 
 class Refused(NamedTuple):
@@ -100,6 +101,10 @@ class Vitals(NamedTuple):
     """Its `--raft-engine`; releases before 0.2.0 do not say."""
     disarms_nospace: bool = False
     """Whether it ends the alarm NOSPACE by itself once there is room."""
+    archive_interval_s: int = 0
+    archive_from_s: int = 0
+    archive_until_s: int = 0
+    is_archive_writer: bool = False
 
 
 class Member(NamedTuple):
@@ -185,6 +190,12 @@ class Facts(NamedTuple):
     def quota_bytes(self) -> int:
         """The smallest quota, which is the one that counts."""
         return min((each.quota_bytes for each in self.reports), default=0)
+
+    @property
+    def archive(self) -> Vitals | None:
+        """The report that knows the newest end of the archive of changes; None without one."""
+        keeping = (each for each in self.reports if each.archive_interval_s)
+        return max(keeping, key=lambda each: each.archive_until_s, default=None)
 
     @property
     def backup_last_s(self) -> int:

@@ -30,6 +30,7 @@ class Sample(NamedTuple):
     backup_failures: int = 0
     syncs: tuple[int, ...] = ()
     """The buckets of the histogram of journal syncs."""
+    archive_gaps: int = 0
 
     @property
     def compact_revision(self) -> int:
@@ -62,6 +63,7 @@ class History:
             sync_p99_ms=sync_p99_ms(first, now),
             leader_changes=now.leader_changes - first.leader_changes,
             backup_failures=now.backup_failures - first.backup_failures,
+            archive_gaps=now.archive_gaps - first.archive_gaps,
             compaction_keeps_up=compactions > 1 and now.compact_revision >= first.revision,
             watchers_stay_behind=all(s.slow_watchers for s in samples[-_MINUTE_SAMPLES - 1 :]),
         )

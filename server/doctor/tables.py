@@ -41,7 +41,7 @@ class Figure(NamedTuple):
 
 
 def figures(facts: Facts) -> list[Figure]:
-    """Return members, quota, compaction lag and last backup."""
+    """Return members, quota, compaction lag, last backup, and what can be restored."""
     up = sum(not facts.is_down(each) for each in facts.members)
     interval_s = max((each.backup_interval_s for each in facts.reports), default=0)
     last_s = facts.backup_last_s
@@ -70,7 +70,22 @@ def figures(facts: Facts) -> list[Figure]:
             f"due every {span_text(interval_s)}" if interval_s else "no schedule",
             ("backup",),
         ),
+        *_restorable(facts),
     ]
+
+
+def _restorable(facts: Facts) -> list[Figure]:
+    """Return from when to when the archive of changes can restore, if there is one."""
+    if (newest := facts.archive) is None:
+        return []
+    writers = [e.label for e in facts.members if e.vitals and e.vitals.is_archive_writer]
+    detail = f"{writers[0]} writes the archive" if writers else "no member writes the archive"
+    value = "no time yet"
+    if newest.archive_from_s:
+        times_s = newest.archive_from_s, max(newest.archive_from_s, newest.archive_until_s)
+        first, last = (span_text(facts.clock_s - each) for each in times_s)
+        value = f"{first} to {last} ago"
+    return [Figure("Restorable", value, detail, ("archive",))]
 
 
 def member_row(facts: Facts, member: Member) -> list[str]:

@@ -54,6 +54,7 @@ class Instruments:
             slow_requests=metrics.slow_requests_total,
             leader_changes=metrics.leader_changes_seen_total,
             backup_failures=metrics.backup_failures_total,
+            archive_gaps=metrics.archive_gaps_total,
             syncs=tuple(metrics.wal_fsync_us.counts),
         )
 
@@ -103,6 +104,10 @@ class Instruments:
             has_auto_compaction=self._config.compaction is not None,
             backup_interval_s=metrics.backup_interval_s,
             backup_last_s=metrics.backup_last_success_s,
+            archive_interval_s=metrics.archive_interval_s,
+            archive_from_s=metrics.archive_from_s,
+            archive_until_s=metrics.archive_until_s,
+            is_archive_writer=bool(metrics.archive_is_writer),
             is_disk_stalled=bool(metrics.disk_stalled),
             recent=self.history.recent(now),
             is_damaged=metrics.damaged_files > 0,

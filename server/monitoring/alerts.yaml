@@ -182,6 +182,25 @@ groups:
           summary: 'A backup failed on {{ $labels.instance }} within the last hour.'
           description: Its log says why. Check the space and the permissions of --backup-dir.
 
+      - alert: TrineArchiveBehind
+        expr: |
+          time() - max by (job) (trine_archive_end_timestamp_seconds{job="trine"})
+            > 120 + 2 * max by (job) (trine_archive_interval_seconds{job="trine"} > 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The archive of changes of {{ $labels.job }} gets no new segments.'
+          description: The logs of the members say why. Until that is mended, a restore loses all writes since its end.
+
+      - alert: TrineArchiveGap
+        expr: |
+          trine_archive_gaps_total{job="trine"} > 0
+            unless trine_archive_gaps_total{job="trine"} <= trine_archive_gaps_total{job="trine"} offset 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} found a gap in the archive of changes within the last hour.'
+          description: trine backup list shows which times cannot be restored. The member takes a new backup by itself.
+
   - name: trine-machines
     rules:
       - alert: TrineEncryptionKeysUnreadable

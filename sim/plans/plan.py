@@ -21,7 +21,7 @@ EXTRAS: Final = ("streams", "regrant", "edges", "quota", "elections", "copies")
 FUZZERS: Final = (
     "raft", "keys", "watches", "requests", "leases", "members", "users", "tables", "hashes",
     "compactor", "follower", "alone", "journal", "store", "peers", "maintenance", "transfers",
-    "dials", "greetings", "joins", "backups",
+    "dials", "greetings", "joins", "backups", "archive", "segments",
     "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog", "scans",
     "forms", "api", "limits", "configurations", "sending", "forwards", "scenes",
     "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",

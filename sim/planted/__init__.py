@@ -8,6 +8,7 @@ from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
 
+from sim.planted.archiving import ARCHIVING
 from sim.planted.audit import AUDIT
 from sim.planted.bug import Bug
 from sim.planted.compacting import COMPACTING
@@ -38,6 +39,7 @@ _GROUPS: Final = (
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
+    ARCHIVING,
 )  # fmt: skip
 
 _TWICE: Final = (

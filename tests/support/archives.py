@@ -46,7 +46,7 @@ class Archived:
         self.folder = self.directory / catalogue.FOLDER
         self.disk = with_keys(RealDisk(), keyring)
         self.storage = open_storage(Location(str(directory)))
-        self.state, self.now_ms = State(), now_ms
+        self.state, self.now_ms = State(applied_index=1, applied_term=1), now_ms
         self.recorder = Recorder(self.state)
         self._numbers = count(1)
         self.begin()

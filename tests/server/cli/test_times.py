@@ -1,5 +1,6 @@
 """Times as people type them."""
 
+import re
 import time
 from datetime import UTC, datetime
 from random import Random
@@ -83,11 +84,12 @@ def test_this_machines_zone_counts_with_its_summer_time_and_is_echoed():
 
 
 def test_any_mix_of_these_texts_gives_a_time_or_a_sentence():
-    chance, texts = Random(1), [*IN_UTC, *REFUSED]
+    chance, texts, said = Random(1), [*IN_UTC, *REFUSED], []
     for _ in range(2000):
         first, second = chance.sample(texts, 2)
         text = first[: chance.randrange(20)] + second[chance.randrange(20) :]
         try:
             assert time_text(ms_of(parse_time(text, NOW)))
         except ValueError as fault:
-            assert any(words in str(fault) for words in ("is no ", "too ", "clocks")), text
+            said.append(str(fault))
+    assert [each for each in said if not re.search("is no |too |clocks", each)] == []

@@ -52,6 +52,11 @@ def active(**changes: Any) -> Activity:
     return Activity("node-a", 9, 2 * GIB, GIB // 4, 5_000, Row())._replace(**changes)
 
 
+ARCHIVING = {
+    "archive_interval_s": 10,
+    "archive_from_s": NOW_S - 9_000,
+    "archive_until_s": NOW_S - 5,
+}
 SICK = [
     ("critical nospace", "The alarm then ends by itself",
      cluster(member("b", disarms_nospace=True), alarms=NOSPACE, used_bytes=2 * GIB)),
@@ -108,6 +113,9 @@ SICK = [
     ("critical backup", "for 3 h", on_all(backup_last_s=NOW_S - 10_800)),
     ("critical backup", "No backup has succeeded", on_all(backup_last_s=0)),
     ("warning backup", "1 backup failed", on_b(recent=Recent(backup_failures=1))),
+    ("warning archive", "for 3 min", on_all(archive_interval_s=10, archive_until_s=NOW_S - 180)),
+    ("warning archive", "has had no new segment", on_all(archive_interval_s=10)),
+    ("warning archive", "got a gap", on_b(**ARCHIVING, recent=Recent(archive_gaps=1))),
     ("warning disk", "Free 12.0 MiB", on_b(disk_free_bytes=500 << 20)),
     ("critical damage", "A file of node-b is damaged", on_b(is_damaged=True, damage_found=1)),
     ("warning damage", "repaired 2 damaged files", on_b(damage_found=2)),
@@ -138,6 +146,8 @@ WELL = [
     on_b(recent=Recent(9, 9, syncs=99, sync_p99_ms=512), slow_watchers=1),
     on_b(quota_bytes=321 << 20, disk_free_bytes=512 << 20, open_files=899, memory_limit_bytes=0),
     on_all(backup_last_s=0, uptime_s=7_200),
+    on_all(**ARCHIVING),
+    on_all(archive_interval_s=10, archive_until_s=1, uptime_s=60),
     certified(-300, 31),
     certified(-0.5, 0.5),
 ]
@@ -207,3 +217,9 @@ def test_the_p99_is_of_the_syncs_between_two_samples() -> None:
     before = Sample(0, syncs=(0, 0, 500))
     after = [Sample(1, syncs=each) for each in ((0, 0, 500), (99, 0, 501), (98, 0, 502))]
     assert [sync_p99_ms(before, each) for each in after] == [0, 1, 4]
+
+
+def test_the_page_shows_from_when_to_when_a_restore_is_possible() -> None:
+    page = status_page(on_b(**ARCHIVING, is_archive_writer=True), []).body.decode()
+    assert "2 h to 5 s ago" in page
+    assert "b writes the archive" in page

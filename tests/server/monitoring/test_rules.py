@@ -75,6 +75,8 @@ CASES: list[tuple[str, str, Changes]] = [
     ("BackupTooOld", "healthy", {**HOURLY, "trine_backup_last_success": "1+0"}),
     ("BackupMissing", "healthy", HOURLY),
     ("BackupFailing", "healthy", {"trine_backup_failures_total": "0+1"}),
+    ("ArchiveBehind", "healthy", {"trine_archive_interval_seconds": "10+0"}),
+    ("ArchiveGap", "healthy", {"trine_archive_gaps_total": "1+0"}),
     ("EncryptionKeysUnreadable", "healthy", {"trine_encryption_reload_failures_total": "0+1"}),
     ("DiskFull", "healthy", {"trine_disk_full": "1+0"}),
     ("TwoHistories", "healthy", {"trine_members_with_another_history": "1+0"}),

@@ -13,7 +13,17 @@ from sim.main import sim
 from sim.plans.plan import FUZZERS, Options
 from sim.planted import BUGS
 
-FEWER = ("maintenance", "transfers", "greetings", "joins", "backups", "files", "console", "starts")
+FEWER = (
+    "maintenance",
+    "transfers",
+    "greetings",
+    "joins",
+    "backups",
+    "files",
+    "console",
+    "starts",
+    "archive",
+)
 
 
 @pytest.mark.full

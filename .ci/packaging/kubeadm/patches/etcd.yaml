@@ -10,6 +10,7 @@ spec:
         - {name: TRINE_UNDER_KUBEADM, value: "true"}
         - {name: TRINE_BACKUP_SCHEDULE, value: "0 */6 * * *"}
         - {name: TRINE_BACKUP_DIR, value: /var/backups/trine}
+        - {name: TRINE_BACKUP_CHANGES, value: 10s}
         - {name: TRINE_QUOTA_EACH_RESOURCE, value: "40%"}
         - {name: TRINE_QUOTA_AUTO_COMPACTION, value: "true"}
         - {name: TRINE_QUOTA_AUTO_DISARM, value: "true"}
