@@ -173,7 +173,7 @@ class ArchiveFuzzer(TaskFuzzer):
         def one(key: bytes) -> ops.Put | ops.DeleteRange:
             value = b"." * self.pick(0, 80) + self.token_hex(self.pick(0, 2)).encode()
             put = ops.Put(key, value, self.pick(0, *self.committed.leases))
-            return self.pick(put, put, put, ops.DeleteRange(key, b""))
+            return ops.DeleteRange(key, b"") if self.chance.random() >= 0.75 else put
 
         for _ in range(self.pick(1, 1, 3)):
             several = tuple(map(one, self.chance.sample(_KEYS, self.pick(2, 4))))

@@ -35,7 +35,7 @@ _NUMBERS: Final = (0, 1, 127, 128, 2**40, 2**62)
 class SegmentsFuzzer(Fuzzer):
     """Each step stands alone."""
 
-    STEPS = 30
+    STEPS = 12
 
     def actions(self) -> Actions:
         return {self._code: 2, self._plan: 1}

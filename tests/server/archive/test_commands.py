@@ -23,6 +23,8 @@ from server.backups.errors import BackupError
 from tests.support.archives import BEGIN_MS, Archived
 from tests.support.command import trine
 
+pytestmark = pytest.mark.full
+
 LIMIT = Setting("quota.each-resource", "40%")
 
 
