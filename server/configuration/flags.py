@@ -101,7 +101,7 @@ _MEMBER: Final = Section(
             "text",
             "",
             "Socket file on which the member answers commands such as trine shell; if empty, "
-            "control.sock in the data directory. The commands find it by --data-dir.",
+            "control.sock in the data directory. The commands find it through that directory.",
             is_native=True,
         ),
         Flag(
