@@ -80,7 +80,7 @@ class Counts:
         entries, superseded = log.entries_from(first, left)
         for entry, replaced_bytes in zip(entries, superseded, strict=True):
             if type(entry) is Version and is_complete and entry.version:
-                # As `_take` for a put that has a revision of its own, without a call (hot path).
+                # As `take` for a put that has a revision of its own, without a call (hot path).
                 key = entry.key
                 head, slash, _ = key.rpartition(b"/")
                 cell = cached(head if slash else None) or accounts.cell_of(key)
@@ -99,7 +99,7 @@ class Counts:
                     cell.grown_bytes += size + len(key) + KEY_COST_BYTES
                 grown.add(cell)
             elif isinstance(entry, Version):
-                self._take(entry)
+                self.take(entry)
             elif entry and (left := self._take_part(entry, left)) < 0:
                 return
         self._revision = first + len(entries)
@@ -111,13 +111,13 @@ class Counts:
         """
         begin = self._offset
         for change in changes[begin : begin + left]:
-            self._take(change)
+            self.take(change)
         is_whole = begin + left >= len(changes)
         self._revision, self._offset = changes[0].mod, 0 if is_whole else begin + left
         return left - (len(changes) - begin)
 
-    def _take(self, change: Version) -> None:
-        """Follow any one change."""
+    def take(self, change: Version) -> None:
+        """Count the change at the cursor, of whatever kind."""
         index, cell = self._state.index, self.accounts.cell_of(change.key)
         size, replaced_bytes = framed_size(change) + VERSION_COST_BYTES, 0
         if change.version != 1 and (previous := index.before(change)) is not None:

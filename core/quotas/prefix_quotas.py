@@ -59,7 +59,7 @@ class PrefixQuotas:
         """Return the account whose limit refuses a command, which has no user; else None."""
         if not isinstance(command, Put | Txn):
             return None
-        for key in _growing_keys(self._state, command):
+        for key in growing_keys(self._state, command):
             if self._state.resident_bytes >= self._stale_from_bytes:
                 self._follow()
             if self._full and self._full_above(key) is not None:
@@ -236,11 +236,11 @@ def _pairs(old: Accounts, new: Accounts) -> Iterator[tuple[Account, Account]]:
         yield from ((before[prefix], each) for prefix, each in after.items() if prefix in before)
 
 
-def _growing_keys(state: State, op: Operation) -> Iterator[bytes]:
+def growing_keys(state: State, op: Operation) -> Iterator[bytes]:
     """Yield the keys that an operation may create, or make much larger."""
     if type(op) is Txn:
         for inner in op.failure if _is_outdated(state, op) else op.success + op.failure:
-            yield from _growing_keys(state, inner)
+            yield from growing_keys(state, inner)
     elif type(op) is Put and not op.ignore_value:
         live = state.index.live.get(op.key)
         if live is None or len(op.value) - live.value_size > GROWTH_BYTES_MAX:

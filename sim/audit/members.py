@@ -23,6 +23,7 @@ from net.raft.replicator import RaftInput, RaftOutput
 from sim.audit.durability import DiskRules, Platter
 from sim.audit.keeping import KeepingRules
 from sim.audit.log_size import LogSize
+from sim.audit.prefixes import PrefixRules
 from sim.audit.quorums import QuorumRules
 from sim.audit.quota import QuotaRules
 from sim.audit.reference import Reference
@@ -35,7 +36,7 @@ _RARE: Final = frozenset((
     inputs.Elected, inputs.Deposed, inputs.Installed, inputs.Lost, inputs.ReadLost, inputs.Refused,
     inputs.DiskRoom, inputs.StatesDiffer,
 ))  # fmt: skip
-OBSERVED: Final = _RARE | {inputs.Committed, inputs.CommandReceived}
+OBSERVED: Final = _RARE | {inputs.Committed, inputs.CommandReceived, inputs.ReadReady}
 """The inputs of a core that `Audit.stepped` needs."""
 _SENT: Final = frozenset(
     ("AppendEntriesResponse", "RequestVote", "RequestVoteResponse", "ReadIndexProbe")
@@ -55,6 +56,8 @@ class _Life:
     rules: tuple[DiskRules, QuorumRules] | None = None
     last_sent: tuple[int, bytes] = (0, b"")
     log: LogSize | None = None
+    prefixes: PrefixRules | None = None
+    """Only with limits, or with compactions for room: its checks read all keys."""
 
 
 class Audit:
@@ -82,6 +85,8 @@ class Audit:
         self.keeping.began(me, node.config.incarnation, engine)
         directory = node.config.incarnation, self._truth.losses[me]
         life = self._lives[number] = _Life(driver, node, QuotaRules(node), directory)
+        if node.config.limits or node.config.compacts_for_room:
+            life.prefixes = PrefixRules(node)
         self._loaded(number, node)
         self._note_state("Started", driver)
         if not isinstance(engine, Watched) or engine.opened is None:
@@ -114,12 +119,14 @@ class Audit:
         life = self._lives.get(number)
         if life is None or life.node is not node:
             return
+        for finding in life.prefixes.stepped(given, effects) if life.prefixes else ():
+            self._report(number, *finding)
         wrong: Iterable[str] = ()
         if type(given) is inputs.Committed:
             wrong = life.quota.applied(given, effects)
         elif type(given) is inputs.CommandReceived:
             wrong = life.quota.admitted(given, effects)
-        else:
+        elif type(given) is not inputs.ReadReady:
             life.quota.proposed(effects)
             if type(given) is inputs.Lost or type(given) is inputs.Refused:
                 life.quota.given_up(given.sequences)
@@ -169,8 +176,10 @@ class Audit:
         return check
 
     def end(self, log: Sequence[Logged]) -> None:
-        """Compare what the log's commands changed with the model, and check the size of logs."""
+        """Compare what the log's commands changed with the model; check counts and log sizes."""
         for number, life in self._lives.items():
+            for finding in life.prefixes.counted() if life.prefixes else ():
+                self._report(number, *finding)
             # A cut leaves `KEPT_BYTES`, and the next is due after `log_bytes`.
             if life.log is not None and (words := life.log.excess(KEPT_BYTES + self._log_bytes)):
                 self._report(number, "INV-LOG-BOUNDED", words)

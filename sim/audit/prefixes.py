@@ -4,20 +4,74 @@ Of the core's quotas it uses only `resource_of` and the sizes of the limits. Eac
 keys.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from core.model.limits import KEY_COST_BYTES, VERSION_COST_BYTES
+from core.apply.machine import plain
+from core.events.effects import Effect, Propose, Reply
+from core.events.inputs import CommandReceived, Committed, Input
+from core.model.errors import Failure
+from core.model.limits import KEY_COST_BYTES, LEASE_COST_BYTES, VERSION_COST_BYTES
 from core.model.operations import Command, CompareResult, CompareTarget, Operation, Put, Txn
 from core.mvcc.state import State
 from core.node import Node
 from core.quotas.limits import UNLIMITED, bytes_of, stored_limits
 from core.quotas.report import Count, Report
 from core.quotas.resources import resource_of
+from sim.check.shape import AT_A_LIMIT
 
 _VITAL: Final = ("leases", "masterleases", "namespaces", "nodes", "peerserverleases")
 _GROWTH_BYTES: Final = 1024
 _MOD_EQUALS: Final = CompareResult.EQUAL, CompareTarget.MOD, b""
+_COUNT_EVERY: Final = 16
+"""Not after each pack: a report lets the counts catch up, which a verdict must do by itself."""
+
+
+class PrefixRules:
+    """The rules for one life of a member. Its methods yield an invariant and what is wrong."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._asked: dict[int, CommandReceived] = {}
+        """By the `id` of their tokens."""
+
+    def stepped(self, given: Input, effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
+        """Check the verdicts of a step, which leaves the state at which they were made."""
+        if type(given) is CommandReceived:
+            self._asked[id(given.token)] = given
+        for effect in effects if self._node.quotas.is_complete else ():
+            if words := self._misjudged(given, effect):
+                yield "INV-PREFIX-LIMIT", words
+        if type(given) is Committed and not given.log_index % _COUNT_EVERY:
+            yield from self.counted()
+
+    def counted(self) -> Iterator[tuple[str, str]]:
+        """Check the counts."""
+        if (report := self._node.quotas.report()).is_complete:
+            yield from (("INV-COUNTS-EXACT", words) for words in count_faults(self._node, report))
+
+    def _misjudged(self, given: Input, effect: Effect) -> str:
+        if type(effect) is Propose and (full := full_prefixes(self._node, plain(effect.command))):
+            return f"admits {effect.command!r:.200}, although {min(full)!r} is at its limit"
+        if type(effect) is not Reply or (asked := self._asked.pop(id(effect.token), None)) is None:
+            return ""
+        if type(effect.answer) is not Failure or not (prefix := refused_prefix(effect.answer.text)):
+            return ""
+        if asked is given:
+            return "refuses a write for a limit without a linearizable read"
+        if prefix not in full_prefixes(self._node, plain(asked.command)):
+            return f"refuses {asked.command!r:.200} for the limit of {prefix!r}"
+        return ""
+
+
+def free_bytes(node: Node) -> int:
+    """Return what a member's quota would have left after a compaction at the newest revision."""
+    state = node.state
+    held = full_count(state, state.index.live).live_bytes + len(state.leases) * LEASE_COST_BYTES
+    newest = {change.key: change for change in state.changes.at(state.revision)}
+    buried = [each for each in newest.values() if each.is_tombstone]
+    held += sum(len(each.framed) + VERSION_COST_BYTES for each in buried)
+    return node.config.quota_bytes - held
 
 
 def full_count(state: State, keys: Iterable[bytes]) -> Count:
@@ -83,7 +137,7 @@ def full_prefixes(node: Node, command: Command) -> set[bytes]:
 
 def refused_prefix(text: str) -> bytes | None:
     """Return the prefix that an error names; None if it is not the refusal of a limit."""
-    prefix, found, _ = text.removeprefix("trine: ").partition(" has reached its limit of ")
+    prefix, found, _ = text.removeprefix("trine: ").partition(AT_A_LIMIT)
     return prefix.encode() if found else None
 
 

@@ -4,7 +4,8 @@
     at apply       the alarm NOSPACE refuses what may add data, and nothing else
     after a pack   a member whose account has reached its quota raises the alarm
 
-Sizes and alarms are derived from the commands here, not by the core's functions.
+A member that compacts for room counts its old versions as free. Sizes and alarms are derived from
+the commands here, not by the core's functions.
 """
 
 from collections.abc import Iterator, Sequence
@@ -16,6 +17,7 @@ from core.model.errors import NO_SPACE, Failure
 from core.model.limits import KEY_COST_BYTES, LEASE_COST_BYTES, VERSION_COST_BYTES
 from core.model.operations import AlarmKind, AlarmSet, Command, LeaseGrant, Operation, Put, Txn
 from core.node import Node
+from sim.audit.prefixes import free_bytes
 
 
 class QuotaRules:
@@ -45,8 +47,8 @@ class QuotaRules:
         """Check the step that admitted or refused a command."""
         self.proposed(effects)
         answer = next((each.answer for each in effects if type(each) is Reply), None)
-        room = self._node.config.quota_bytes - self._node.state.resident_bytes
         size = _added_bytes(plain(given.command))
+        room = self._room_bytes(size)
         if answer == NO_SPACE and not (size and size >= room):
             yield f"refuses a write of {size} bytes with {room} bytes left"
         elif answer is None and size and size >= room:
@@ -70,12 +72,17 @@ class QuotaRules:
                 if is_due != (answer == NO_SPACE):
                     does = "applies" if is_due else "refuses"
                     yield f"{does} {command!r:.200} under the alarms {sorted(self._alarms)}"
-        over = self._node.state.resident_bytes - self._node.config.quota_bytes
+        over = -self._room_bytes(0)
         if over >= 0:
             self.proposed(effects)
             has_put = any(change.version for each in done for change in each.changes)
             if has_put and not self._is_alarmed():
                 yield f"is {over} bytes over its quota, and raises no alarm"
+
+    def _room_bytes(self, wanted_bytes: int) -> int:
+        config = self._node.config
+        room = config.quota_bytes - self._node.state.resident_bytes
+        return free_bytes(self._node) if config.compacts_for_room and room <= wanted_bytes else room
 
     def _is_alarmed(self) -> bool:
         own = (self._node.config.member_id, AlarmKind.NOSPACE)

@@ -47,6 +47,8 @@ _CHECKS = {
     "INV-APPLY-AS-MODEL": ("linear", "A command changes what it would change in etcd."),
     "INV-NO-INTERNAL-ERROR": ("liveness", "No request meets an exception in a member."),
     "INV-QUOTA": ("liveness", "A write is refused for space if and only if there is none."),
+    "INV-PREFIX-LIMIT": ("liveness", "A limit refuses new keys below a full prefix, and no more."),
+    "INV-COUNTS-EXACT": ("convergence", "The counts by resource equal a full count."),
     "INV-SAME-TABLES": ("convergence", "A store holds the whole state at its index."),
     "INV-ACCOUNT-EXACT": ("convergence", "All members account the same size at an index."),
     "synced-and-gone": ("durability", "Durability: any completed operation is durable."),

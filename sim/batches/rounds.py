@@ -65,7 +65,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "forms": Part(0.5, 12, ("core/model/records", "core/model/checks", "net/raft/messages")),
     "api": Part(0.4, 12, ("core/api", "core/apply/usual_puts")),
     "limits": Part(0.15, 6, ("core/requests/commands",)),
-    "quotas": Part(1.2, 60, ("core/quotas/", "core/requests/commands")),
+    "quotas": Part(1.2, 130, ("core/quotas/", "core/requests/commands")),
     "room": Part(0.3, 20, ("core/quotas/room", "core/requests/commands")),
     "configurations": Part(0.1, 4, ("net/raft/membership", "net/raft/changes")),
     "forwards": Part(0.3, 8, ("net/raft/roles/leader", "net/raft/roles/follower")),

@@ -24,6 +24,7 @@ from sim.generation.encryption import with_encryption
 from sim.generation.forks import alike, forked
 from sim.generation.generate import make_plan
 from sim.generation.plan_file import read_plan, write_plan
+from sim.generation.quotas import with_quotas
 from sim.generation.variety import varied, with_drawn_scenario, with_extras
 from sim.histories.history import Fault, History
 from sim.histories.history_file import write_history
@@ -67,7 +68,7 @@ def batch_plan(
     drawn = with_drawn_scenario(seed, overrides, tier=tier)
     if not drawn.get("scenario"):
         drawn = with_extras(seed, varied(seed, drawn), tier=tier)
-    plan = plan_of(seed, drawn, off=off, tier=tier)
+    plan = with_quotas(plan_of(seed, drawn, off=off, tier=tier), overrides)
     return with_encryption(plan, overrides) if tier == 2 else plan
 
 

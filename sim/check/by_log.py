@@ -111,6 +111,9 @@ class _Walk:
         if isinstance(op, Expire):
             self.places.append(len(self.low))
             self.model.revoke(op.lease)
+        elif isinstance(op, Compact):  # A member made room.
+            self.places.append(len(self.low))
+            self.model.apply(op)
         elif op is not None and not isinstance(op, Admin | Auth):
             self.model.apply(op)
 

@@ -43,12 +43,16 @@ def judge_answers(history: History, bounds: Bounds, found: Found) -> None:
             if given_up or call.invoked_us + bounds.answer_us <= history.ended_us:
                 why = "it was not answered, although all faults had ended"
                 found.add("liveness/unanswered", why, (healed, side(call)), call.invoked_us)
-        elif isinstance(result, Failed) and result.text not in SAYS_SOMETHING:
+        elif isinstance(result, Failed) and not _says_something(result.text):
             why = f"it was refused, although all faults had ended: {result.text}"
             found.add("liveness/refused", why, (healed, side(call)), call.returned_us)
         elif call.returned_us - call.invoked_us > bounds.answer_us:
             why = f"its answer took {seconds(call.returned_us - call.invoked_us)} s"
             found.add("liveness/slow", why, (healed, side(call)), call.returned_us)
+
+
+def _says_something(error: str) -> bool:
+    return error in SAYS_SOMETHING or shape.AT_A_LIMIT in error
 
 
 def judge_strength(history: History, bounds: Bounds, found: Found) -> None:

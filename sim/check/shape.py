@@ -18,6 +18,8 @@ KEY_NOT_FOUND = "etcdserver: key not found"
 LEASE_NOT_FOUND = "etcdserver: requested lease not found"
 LEASE_EXISTS = "etcdserver: lease already exists"
 NO_SPACE = "etcdserver: mvcc: database space exceeded"
+AT_A_LIMIT = " has reached its limit of "
+"""Part of Trine's error for a write below a full prefix."""
 CORRUPT = "etcdserver: corrupt cluster"
 
 PERMISSION_DENIED = "etcdserver: permission denied"

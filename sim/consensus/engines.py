@@ -158,6 +158,9 @@ def node_config(options: Options, member_id: int, origin: int) -> NodeConfig:
         voters_wanted=options.voters,
         stand_bys_wanted=options.stand_bys,
         failure_domain=domain_of(options, member_id),
+        limits=options.limit_pairs,
+        compacts_for_room=options.keeps_room,
+        disarms_nospace=options.keeps_room,
     )
 
 

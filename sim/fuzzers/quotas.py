@@ -16,7 +16,7 @@ from core.model.errors import Failure
 from core.quotas import accounts, counts, prefix_quotas
 from core.quotas.limits import EACH_RESOURCE, UNLIMITED, row_name
 from core.quotas.resources import resource_of
-from sim.audit.prefixes import count_faults, full_prefixes, refused_prefix
+from sim.audit.prefixes import count_faults, full_count, full_prefixes, refused_prefix
 from sim.environment.swapping import swapped
 from sim.fuzzers.core_fuzzer import CONFIG, CoreFuzzer, answers_in, only
 from sim.fuzzers.fuzzer import Actions, Setting, broken, same
@@ -64,7 +64,7 @@ class QuotasFuzzer(CoreFuzzer):
         return {
             self._write: 8, self._delete: 3, self._end_lease: 1, self._compact: 2, self._limit: 2,
             self._install: 0.5, self._work: 4, self._tick: 1, self._count: 2, self._ask: 6,
-            self._ask_all: 2,
+            self._ask_all: 2, self._reach: 1,
         }  # fmt: skip
 
     def finish(self) -> None:
@@ -94,9 +94,14 @@ class QuotasFuzzer(CoreFuzzer):
     def _limit(self) -> None:
         name = row_name(self.pick(*_PREFIXES))
         was = self.state.management.get(Row, name)
-        is_removed = was is not None and self.odds(0.4)
-        edit = delete(was) if was and is_removed else replace(was, Row(name, self.pick(*_SIZES)))
-        self.apply(ManagementChange((edit,)))
+        if was is not None and self.odds(0.4):
+            self.apply(ManagementChange((delete(was),)))
+        else:
+            self._set(name, self.pick(*_SIZES))
+
+    def _set(self, name: str, size: str) -> None:
+        was = self.state.management.get(Row, name)
+        self.apply(ManagementChange((replace(was, Row(name, size)),)))
 
     def _install(self) -> None:
         self._is_installed = True
@@ -131,8 +136,24 @@ class QuotasFuzzer(CoreFuzzer):
     def _ask(self) -> None:
         self._catch_up()
         command = self._command()
-        if isinstance(command, ops.Txn) and checks.check_txn(command, limits.TXN_OPS_MAX):
-            return
+        if not (isinstance(command, ops.Txn) and checks.check_txn(command, limits.TXN_OPS_MAX)):
+            self._judge(command)
+
+    def _reach(self) -> None:
+        """Reach a limit by one put, while the account as a whole may shrink."""
+        prefix = self.pick(*_DIRECTORIES[:3])
+        below = [key for key in self.state.index.live if key.startswith(prefix)]
+        size = full_count(self.state, below).live_bytes + self.pick(1, 500, 2_000)
+        self._set(row_name(prefix.decode()), str(size))
+        self.apply(*[ops.Put(b"old", bytes(1_000))] * 2, ops.LeaseGrant(_LEASE + 1, 60))
+        self._count()
+        self.tick(50)
+        self.node.quotas.report()
+        self.apply(self.pick(ops.Compact(self.state.revision), ops.LeaseRevoke(_LEASE + 1)))
+        self.apply(ops.Put(prefix + b"%d" % self.state.revision))
+        self._judge(ops.Put(prefix + b"new"))
+
+    def _judge(self, command: ops.Put | ops.Txn) -> None:
         due = full_prefixes(self.node, command)
         effects = self.step(inputs.CommandReceived("client", command, 10))
         same("answers before a linearizable read", answers_in(effects), {})

@@ -9,8 +9,8 @@ from core.events import inputs
 from core.events.effects import Effect, Propose
 from core.model import operations as ops
 from core.model.errors import NO_SPACE
-from core.model.limits import KEY_COST_BYTES, LEASE_COST_BYTES, VERSION_COST_BYTES
-from sim.audit.prefixes import full_count
+from core.model.limits import KEY_COST_BYTES, VERSION_COST_BYTES
+from sim.audit.prefixes import free_bytes
 from sim.fuzzers.core_fuzzer import CONFIG, ME, CoreFuzzer, answers_in, only
 from sim.fuzzers.fuzzer import Actions, Setting, same
 
@@ -55,7 +55,7 @@ class RoomFuzzer(CoreFuzzer):
         alarms = set(self.state.alarms)
         for _ in range(2):
             self._wait(loses=False)
-        has_room = self._free_bytes() * 20 > _QUOTA_BYTES
+        has_room = free_bytes(self.node) * 20 > _QUOTA_BYTES
         is_ended = self._disarms and has_room
         same("alarms at the end", self.state.alarms, alarms - {_OWN_ALARM} if is_ended else alarms)
 
@@ -77,22 +77,14 @@ class RoomFuzzer(CoreFuzzer):
         """One revision earlier, history must leave less than a quarter of what the keys leave."""
         state = self.state
         kept_bytes = state.changes.freed_bytes(max(revision - 1, 0), state.revision)
-        spare_bytes = self._free_bytes() - _QUOTA_BYTES // 8  # The cost of a write at most.
+        spare_bytes = free_bytes(self.node) - _QUOTA_BYTES // 8  # The cost of a write at most.
         assert 4 * kept_bytes >= 3 * spare_bytes, f"it could keep {kept_bytes} bytes of history"
-
-    def _free_bytes(self) -> int:
-        """Return what the quota would have left after a compaction at the newest revision."""
-        state = self.state
-        live_bytes = full_count(state, state.index.live).live_bytes
-        newest = state.changes.at(state.revision)
-        buried = sum(len(each.framed) + VERSION_COST_BYTES for each in newest if not each.version)
-        return _QUOTA_BYTES - live_bytes - buried - len(state.leases) * LEASE_COST_BYTES
 
     def _put(self) -> None:
         put, had_alarm = self._drawn_put(), bool(self.state.alarms)
         cost_bytes = KEY_COST_BYTES + VERSION_COST_BYTES + 2 * len(put.key) + len(put.value)
         room_bytes = _QUOTA_BYTES - self.state.resident_bytes
-        fits = cost_bytes < (self._free_bytes() if self._compacts else room_bytes)
+        fits = cost_bytes < (free_bytes(self.node) if self._compacts else room_bytes)
         answer = answers_in(self.step(inputs.CommandReceived("client", put, 1_000))).get("client")
         same("the refusal", answer, None if fits else NO_SPACE)
         self._decide(loses=False)
@@ -104,7 +96,7 @@ class RoomFuzzer(CoreFuzzer):
         had_alarm = bool(self.state.alarms)
         self.apply(self._drawn_put())
         self._decide(loses=False)
-        if self._compacts and not had_alarm and self._free_bytes() > 0:
+        if self._compacts and not had_alarm and free_bytes(self.node) > 0:
             same("alarms while history fills the quota", self.state.alarms, set())
             assert self.state.resident_bytes < _QUOTA_BYTES, "it stays over its quota"
 

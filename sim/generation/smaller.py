@@ -32,6 +32,7 @@ _SIMPLER: Final[Mapping[str, tuple[object, ...]]] = {
     "timeout_ms": (2_000,),
     "segment_bytes": (16_384,),
     "quota_bytes": (1 << 40,),
+    "keeps_room": (False,),
     "slices": (0,),
     "inline_percent": (0, 100),
     "tick_ms": (100,),

@@ -21,9 +21,9 @@ from core.model.errors import (
     USER_NOT_FOUND,
     Failure,
 )
-from core.model.operations import LeaseExpire
+from core.model.operations import Compact as CompactCommand, LeaseExpire
 from sim.histories.history import Expire, Logged
-from sim.histories.ops import Auth, Op
+from sim.histories.ops import Auth, Compact, Op
 
 Calls = Mapping[ProposalId, tuple[int, Op]]
 """The call and operation of each proposal."""
@@ -65,6 +65,8 @@ def written(
         command = proposed.command
         if isinstance(command, LeaseExpire) and applied.facts:
             what = Expire(command.id)
+        elif found is None and isinstance(command, CompactCommand) and applied.facts:
+            what = Compact(command.revision)  # A member made room.
         if is_refused or (isinstance(what, Auth) and isinstance(answer, Failure)):
             what = None
         yield Logged(given.log_index, position, given.term, call, what, rev, time_us)

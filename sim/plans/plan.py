@@ -115,6 +115,10 @@ class Options:
     keys_from_ms: int = field(default=0, kw_only=True)
     """Members that start earlier have no keys, and encrypt their files at their next start."""
     quota_bytes: int = 1 << 40
+    limits: tuple[str, ...] = field(default=(), kw_only=True)
+    """Each member's limits on prefixes, as `--quota-prefix` takes them."""
+    keeps_room: bool = field(default=False, kw_only=True)
+    """Whether members compact before the quota is reached, and end NOSPACE by themselves."""
     faults: tuple[str, ...] = ()
     """Enabled fault groups: message, partition, clock, process, disk, operations, client."""
     bug: str = ""
@@ -124,6 +128,11 @@ class Options:
     def is_raft(self) -> bool:
         """Whether the engine has elections and membership changes."""
         return self.engine in RAFT_ENGINES
+
+    @property
+    def limit_pairs(self) -> tuple[tuple[str, str], ...]:
+        """The prefix and the size of each of `limits`."""
+        return tuple(each.rpartition("=")[::2] for each in self.limits)
 
 
 @frozen

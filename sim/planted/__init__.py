@@ -19,6 +19,7 @@ from sim.planted.fields import FIELDS
 from sim.planted.forgetting import FORGETTING
 from sim.planted.identifying import IDENTIFYING
 from sim.planted.leasing import LEASING
+from sim.planted.limiting import LIMITING
 from sim.planted.liveness import LIVENESS
 from sim.planted.native import NATIVE
 from sim.planted.parts import PARTS
@@ -39,7 +40,7 @@ _GROUPS: Final = (
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
-    ARCHIVING,
+    ARCHIVING, LIMITING,
 )  # fmt: skip
 
 _TWICE: Final = (

@@ -34,6 +34,7 @@ from server.configuration.arguments import read_arguments
 from server.configuration.clustering import PeerMember
 from server.configuration.config import Config, configure
 from server.configuration.encryption import Encryption
+from server.configuration.quotas import Quotas
 from server.configuration.settings import ALL_FLAGS, gather
 from server.process import assembly, peering, recover
 from server.process.platform import Running
@@ -461,6 +462,7 @@ def configured(options: Options) -> Config:
         configure(settings, host="sim"),
         verify_interval_ms=options.verify_ms,
         quota_bytes=options.quota_bytes,
+        quotas=Quotas(options.limit_pairs, options.keeps_room, options.keeps_room),
         watch_progress_ms=PROGRESS_MS,
         listen_peer_given=options.is_raft,
         has_user_certificates=options.auth,

@@ -22,6 +22,8 @@ from tests.support.clusters import Cluster
 from tests.support.command import trine
 from tests.support.quotas import refusal
 
+pytestmark = pytest.mark.peer
+
 PATIENCE_S = 300.0
 QUOTA = f"--quota-backend-bytes={8 << 20}"
 PACKAGED = ("--quota-each-resource=40%", "--quota-auto-compaction", "--quota-auto-disarm")
