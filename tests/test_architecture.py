@@ -307,6 +307,7 @@ def test_no_error_is_caught_blindly() -> None:
             assert last.exc is None, f"{place}: raises something else"
     assert sorted(blind) == [
         "net/transport/boundary.py",
+        "server/archive/worker.py",
         "server/process/member.py",
         "sim/audit/raised.py",
     ]

@@ -9,7 +9,7 @@ is used for two contents. A file of any other name is never deleted.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from functools import partial, reduce
 from itertools import groupby
 from typing import Final
@@ -123,6 +123,16 @@ class Listing:
         return [each for each in self.notes if each.backup in stored]
 
 
+@frozen
+class Survey:
+    """What the writer makes of a listing."""
+
+    needless: Sequence[str]
+    merges: Sequence[Sequence[ChangesFile]]
+    bases: Sequence[Base] | None
+    """The backups that lead to its last segment, or are ahead of it; None if that is missing."""
+
+
 def listing_of(backups: Iterable[tuple[str, int]], folder: Sequence[tuple[str, int]]) -> Listing:
     """Return what the files of a destination and of its `FOLDER` are, given by name and size."""
     files = (parse_file(name, size) for name, size in folder)
@@ -181,6 +191,26 @@ def stretches_of(files: Iterable[ChangesFile], bases: Sequence[Base]) -> list[St
         ]
         found.append(Stretch(timeline, start, end, run, own))
     return sorted(found, key=lambda each: each.to_ms)
+
+
+def survey_of(
+    listing: Listing, damaged: Set[ChangesFile], last: tuple[Timeline, Position] | None
+) -> Survey:
+    """Return the writer's work. `last` is the end of the last segment that it stored."""
+    names, sound = needless(listing), [each for each in listing.files if each not in damaged]
+    gone = set(names)
+    groups = merges(each for each in sound if each.name not in gone)
+    own = [
+        each
+        for each in stretches_of(sound, ())
+        if last and each.timeline == last[0] and each.end.reaches(last[1])
+    ]
+    bases = [
+        base
+        for base in listing.bases
+        if any(base.timeline == e.timeline and base.position.reaches(e.start) for e in own)
+    ]
+    return Survey(names, groups, bases if own else None)
 
 
 def merges(files: Iterable[ChangesFile]) -> list[list[ChangesFile]]:

@@ -145,6 +145,11 @@ class Archive:
     def revision_at(self, time_ms: int) -> Point:
         """Return the newest state that the cluster is known to have had by a time."""
 
+        def around(segment: Segment) -> list[Mark]:
+            header = segment.header
+            first_ms, last_ms = sorted((header.start.mark.time_ms, header.end.mark.time_ms))
+            return _marks_of(segment) if first_ms <= time_ms <= last_ms else []
+
         def find() -> Point:
             what = time_text(time_ms)
             spans = {
@@ -161,7 +166,7 @@ class Archive:
                 for stretch in self.stretches()
                 for file in stretch.files
                 if file.from_ms <= time_ms <= file.to_ms
-                for marks in self._read(file, _marks_of)
+                for marks in self._read(file, around)
                 for mark in marks
                 if mark.time_ms <= time_ms
             )

@@ -20,6 +20,7 @@ from core.mvcc.state import NOT_COMPACTED
 from core.mvcc.tail import LeaseEvent
 from net.backup import etcd_buckets, etcd_snapshot
 from net.backup.source import Source
+from net.encryption.keys import KeyMissing
 from server.archive.catalogue import Base
 from server.archive.reader import Archive, Point
 from server.archive.segment import DamagedError, Facts as Beside, Segment, Settings
@@ -80,7 +81,12 @@ class Continued:
             versions = checked_versions(segment) if is_needed else []
             self._advance(min(header.end.revision, point.revision))
             wanted = [each for each in versions if known < each.mod <= point.revision]
-            return _rows_of(wanted), segment.facts()
+            try:
+                return _rows_of(wanted), segment.facts()
+            except KeyMissing:
+                if not base.position.reaches(header.end.position):
+                    raise
+                return [], Beside((), (), ())  # Its key may have gone with an older backup.
 
         return self._archive.walk(base.timeline, base.position, base.chain, point.position, read)
 

@@ -16,13 +16,14 @@ Rule: pure. Any bytes give a segment or a `DamagedError`.
 
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from operator import attrgetter
 from struct import Struct, error as StructError
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
-import lz4.block
 from attrs import frozen
 from google.protobuf.message import DecodeError
+from lz4 import block as lz4_block
 
 from core.auth.users import Row
 from core.model.records import Version, put_version, tombstone
@@ -45,6 +46,8 @@ _SETTINGS: Final = Struct(">2qI")
 _FACTS, _KEYS, _CHANGES = 1, 2, 3
 _RATIO_MAX: Final = 255
 """LZ4 compresses no better."""
+_LZ4: Final = cast("Any", lz4_block)  # It has no types.
+_LZ4_ERRORS: Final[tuple[type[Exception], ...]] = (_LZ4.LZ4BlockError, ValueError)
 
 _key, _framed = attrgetter("key"), attrgetter("framed")
 
@@ -82,7 +85,7 @@ def encode(
     head = _HEADER.pack(MAGIC, FORMAT, *header.timeline, *cuts, header.next_ms)
     keys = b"".join(dict.fromkeys(map(_key, changes)))
     plain = (_packed(facts), keys, b"".join(map(_framed, changes)))
-    parts: list[bytes] = [b"", *map(lz4.block.compress, plain)]
+    parts: list[bytes] = [b"", *map(_LZ4.compress, plain)]
     if keyring is not None:
         secret = keyring.new_file_key()
         cipher = Cipher(secret, keyring.random)
@@ -131,19 +134,16 @@ class Stored:
 
 
 class Segment:
-    """A segment that is open for reading. Each method decodes its part anew."""
+    """A segment with the keys for it. Each method decodes its part anew.
+
+    They raise DamagedError, and KeyMissing with the `name` of its file.
+    """
 
     def __init__(self, stored: Stored, keyring: Keyring | None, name: str) -> None:
-        """Raises DamagedError, and KeyMissing with the `name` of its file."""
         self.header = stored.header
         self._stored = stored
-        self._cipher: Cipher | None = None
-        if envelope := stored.part(0):
-            if (needed := key_id_of(envelope)) is not None:
-                require_key(keyring, needed, name)
-            if keyring is None or (secret := keyring.unwrap(envelope, name)) is None:
-                raise DamagedError("its key cannot be read")
-            self._cipher = Cipher(secret, keyring.random)
+        self._keyring = keyring
+        self._name = name
 
     def facts(self) -> Facts:
         """Return marks, lease events and settings."""
@@ -182,18 +182,28 @@ class Segment:
             raise DamagedError(f"its changes end at revision {revision}")
         return found
 
+    @cached_property
+    def _cipher(self) -> Cipher | None:
+        keyring, envelope = self._keyring, self._stored.part(0)
+        if not envelope:
+            return None
+        if (needed := key_id_of(envelope)) is not None:
+            require_key(keyring, needed, self._name)
+        if keyring is None or (secret := keyring.unwrap(envelope, self._name)) is None:
+            raise DamagedError("its key cannot be read")
+        return Cipher(secret, keyring.random)
+
     def _plain(self, number: int) -> bytes:
-        block: bytes | None = self._stored.part(number)
-        if self._cipher is not None and block is not None:
-            place = self._stored.content[: _HEADER.size] + bytes((number,))
-            block = self._cipher.decrypt(block, place)
+        stored, place = self._stored.part(number), self._stored.content[: _HEADER.size]
+        cipher = self._cipher
+        block = stored if cipher is None else cipher.decrypt(stored, place + bytes((number,)))
         if block is None:
             raise DamagedError("it was changed after it was encrypted")
         if int.from_bytes(block[:4], "little") > _RATIO_MAX * len(block):
             raise DamagedError("it states an impossible size")
         try:
-            plain: bytes = lz4.block.decompress(block)
-        except (lz4.block.LZ4BlockError, ValueError) as fault:
+            plain: bytes = _LZ4.decompress(block)
+        except _LZ4_ERRORS as fault:
             raise DamagedError("it cannot be decompressed") from fault
         return plain
 

@@ -71,8 +71,14 @@ class Threads:
         return await self.run(with_room)
 
     def _call(self, work: Callable[[Storage], T]) -> T:
-        storage = self._storage = self._storage or open_storage(self._location)
-        return work(storage)
+        try:
+            storage = self._storage = self._storage or open_storage(self._location)
+            return work(storage)
+        except (BackupError, OSError):
+            raise
+        except Exception as fault:
+            # S3's client raises anything at an odd answer. This thread changes no shared state.
+            raise BackupError(f"{self._location.path}: unexpected error: {fault!r}") from fault
 
 
 def require_room(directory: str, store: str) -> None:

@@ -15,7 +15,7 @@ from net.encryption.keys import Keyring
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
 from server.archive import catalogue
-from server.archive.catalogue import ChangesFile, Listing, stretches_of
+from server.archive.catalogue import ChangesFile, Survey, survey_of
 from server.archive.recording import SLICE_CHANGES, Content, Cutter, OvertakenError, Proof, Recorder
 from server.archive.segment import encode
 from server.archive.status import Status
@@ -92,7 +92,7 @@ class Writer:
         self._restorable_from_ms = 0
         self._backup_count = 0
         self.lacks_backup = False
-        self._damaged: set[ChangesFile] = set()
+        self._damaged = frozenset[ChangesFile]()
         self._is_full, self._is_untidy = trio.Event(), trio.Event()
 
     @property
@@ -268,43 +268,28 @@ class Writer:
                 self._log.warn("cannot merge or delete old files of the archive; trying again "
                                "later", reason=reason_of(fault))  # fmt: skip
 
-    async def _survey(self) -> Listing:
-        stored, backup_count = self._stored, self._backup_count
-        listing = await self._worker.run(Storage.listing)
-        if stored and (stored[0], backup_count) == (self.stored_timeline, self._backup_count):
-            self._judge(listing, *stored)
-        return listing
-
     async def _tidy(self) -> None:
-        listing = await self._survey()
-        needless = catalogue.needless(listing)
-        for name in needless:
+        survey = await self._survey()
+        for name in survey.needless:
             await self._worker.run(partial(Storage.delete, name=name))
-        gone = set(needless)
-        files = (e for e in listing.files if e.name not in gone and e not in self._damaged)
-        for group in catalogue.merges(files):
+        for group in survey.merges:
             token = token_hex(TOKEN_BYTES)
             await self._worker.add(partial(Storage.merge, group=group, token=token))
 
-    def _judge(self, listing: Listing, timeline: Timeline, end: Cut) -> None:
-        """Find out from when on the destination is whole up to a stored segment."""
-        files = (each for each in listing.files if each not in self._damaged)
-        starts = [
-            each.start
-            for each in stretches_of(files, ())
-            if each.timeline == timeline and each.end.reaches(end.position)
-        ]
-        if not starts:  # That segment itself is gone: the next one shows what is left.
+    async def _survey(self) -> Survey:
+        """List the destination, and note whether it leads from a backup to the last segment."""
+        stored, damaged, backup_count = self._stored, self._damaged, self._backup_count
+        end = stored and (stored[0], stored[1].position)
+        survey = await self._worker.run(lambda storage: survey_of(storage.listing(), damaged, end))
+        if not stored or (stored[0], backup_count) != (self.stored_timeline, self._backup_count):
+            return survey
+        if survey.bases is None:  # That segment itself is gone: the next one shows what is left.
             self._stored = None
-            return
-        # A backup may be ahead of the last segment.
-        saved_ms = [
-            each.saved_ms
-            for each in listing.bases
-            if each.timeline == timeline and any(map(each.position.reaches, starts))
-        ]
-        if self._restorable_from_ms and not saved_ms:
+            return survey
+        if self._restorable_from_ms and not survey.bases:
             self._metrics.archive_gaps_total += 1
             self._log.error("no backup in this member's destination leads to the end of the "
                             "archive of changes; taking a new one")  # fmt: skip
-        self._restorable_from_ms, self.lacks_backup = min(saved_ms, default=0), not saved_ms
+        self._restorable_from_ms = min((each.saved_ms for each in survey.bases), default=0)
+        self.lacks_backup = not survey.bases
+        return survey

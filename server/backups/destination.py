@@ -77,9 +77,10 @@ class Directory:
         self._copy(BytesIO(content), name)
 
     def _copy(self, source: BinaryIO, name: str) -> None:
-        if not self._path.exists():
+        if missing := [each for each in (self._path, *self._path.parents) if not each.exists()]:
             self._path.mkdir(0o700, parents=True, exist_ok=True)
-            sync_directory(str(self._path.parent))
+            for each in missing:
+                sync_directory(str(each.parent))
         self._delete_abandoned()
         unfinished = self._path / f"{name}{UNFINISHED}"
         try:

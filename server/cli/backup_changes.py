@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 
 from rich.console import Console
 
@@ -57,18 +58,25 @@ def verify_changes(archive: Archive) -> Iterator[tuple[bool, str]]:
     Yield for each stretch whether it is sound, and a line about it.
     """
 
-    def read(segment: Segment, _known: int) -> None:
-        checked_versions(segment)
-        segment.facts()
+    def read(start: Position, segment: Segment, _known: int) -> None:
+        if not start.reaches(segment.header.end.position):
+            checked_versions(segment)
+            segment.facts()
 
-    for each in archive.stretches():
+    stretches = archive.stretches()
+    for each in stretches:
         name = f"{FOLDER} of timeline {each.timeline.id}"
         start, chain = each.start, None
         if each.bases:
             start, chain = each.bases[0].position, each.bases[0].chain
+        own = [other for other in stretches if other.timeline == each.timeline]
+        if not each.bases and each is own[-1] and any(other.bases for other in own):
+            yield False, f"{name}: files are missing before revision {each.after + 1}"
+            continue
+        end = Position(each.last, 0)
         try:
             with Console(stderr=True).status(f"verifying the {name}"):
-                for _ in archive.walk(each.timeline, start, chain, Position(each.last, 0), read):
+                for _ in archive.walk(each.timeline, start, chain, end, partial(read, start)):
                     pass
         except (BackupError, OSError) as fault:
             yield False, f"{name}: {reason_of(fault)}"

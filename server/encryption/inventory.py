@@ -27,7 +27,9 @@ def keys_needed(path: str) -> Iterator[tuple[str, str]]:
     for each in _files(path):
         # A running member deletes and renames files.
         with suppress(FileNotFoundError), closing(RealDisk().open(each, writable=False)) as file:
-            if (needed := _needed(file)) is not None:
+            if each.endswith(".changes"):
+                yield from _needed_by_segments(file)
+            elif (needed := _needed(file)) is not None:
                 yield each, needed
 
 
@@ -65,3 +67,19 @@ def _needed(file: File) -> str | None:
         return (key_id_of(header.envelope) or DAMAGED) if header.cipher else PLAIN
     is_etcds = first.startswith(MAGIC.to_bytes(4, "little"), MAGIC_OFFSET)
     return PLAIN if is_etcds or first.startswith(_SQLITE) or file.path.endswith(".wal") else None
+
+
+def _needed_by_segments(file: File) -> Iterator[tuple[str, str]]:
+    """Yield the keys of a file of the archive of changes, which may span a rotation."""
+    # Imported here: a member without an archive starts sooner.
+    from server.archive.segment import DamagedError, split
+
+    found: dict[str, str] = {}
+    try:
+        for each in split([file.read(0, file.size_bytes())]):
+            needed = (key_id_of(each.part(0)) or DAMAGED) if each.part(0) else PLAIN
+            later = f", part {len(found) + 1}" if found else ""
+            found.setdefault(needed, file.path + later)
+    except DamagedError:
+        found.setdefault(DAMAGED, f"{file.path}, its end" if found else file.path)
+    yield from ((name, needed) for needed, name in found.items())

@@ -89,7 +89,7 @@ class ArchiveFuzzer(TaskFuzzer):
         self._sees_all_leases &= not is_tight
         for module, name, value in (
             (scheduler, "time", self.wall), (scheduler, "trio", inline),
-            (scheduler, "shutil", SimpleNamespace(rmtree=lambda *_, **__: None)),
+            (scheduler, "shutil", SimpleNamespace(rmtree=_keep)),
             (scheduler, "_in_process", self._take), (scheduler, "RETRY_S_MAX", 15),
             (claim, "token_hex", self.token_hex), (writer, "token_hex", self.token_hex),
             (archiver, "time", self.wall), (writer, "GIVE_UP_S", 15), (writer, "TIDY_S", 10),
@@ -355,6 +355,10 @@ class ArchiveFuzzer(TaskFuzzer):
         for old in list(site.backups.contents)[:-_BACKUPS_KEPT]:
             site.backups.delete(old)
         return Outcome(name=name, revision=state.revision, size_bytes=1, content_hash="ff")
+
+
+def _keep(_path: str, *, ignore_errors: bool) -> None:
+    """A backup in memory has no scratch directory to delete."""
 
 
 async def _at_once(call: Callable[[], object]) -> object:

@@ -110,7 +110,8 @@ class Site:
         await trio.sleep(HANG_S_MAX)
         raise BackupError("the destination hangs")
 
-    add = run
+    async def add(self, work: Callable[[Storage], T]) -> T:
+        return await self.run(work)
 
     def finish_late(self) -> None:
         """Let the oldest work that hung happen now."""

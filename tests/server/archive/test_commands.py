@@ -2,11 +2,13 @@
 
 import json
 import shutil
+import subprocess
 import time
 from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
+import trio
 
 from core.management.commands import ManagementChange, insert
 from core.management.tables import Setting
@@ -20,6 +22,7 @@ from net.encryption.keys import Key, Keyring
 from server.archive import worker
 from server.archive.reader import Change
 from server.backups.errors import BackupError
+from server.configuration.backups import Location
 from tests.support.archives import BEGIN_MS, Archived
 from tests.support.command import trine
 
@@ -108,6 +111,23 @@ def test_a_revision_has_the_hash_leases_and_limits_that_the_cluster_had(made):
     assert (state.leases[7].ttl_s, state.management.rows(Setting)) == (3600, [LIMIT])
 
 
+def test_etcd_restores_a_fetched_snapshot_that_has_limits(made, etcdutl, tmp_path):
+    made.apply(ManagementChange((insert(LIMIT),)))
+    made.wait(1)
+    assert fetch(made, "--at=latest").management.rows(Setting) == [LIMIT]
+    restore = [
+        etcdutl,
+        "snapshot",
+        "restore",
+        tmp_path / "fetched.db",
+        f"--data-dir={tmp_path}/etcd",
+    ]
+    subprocess.run(restore, check=True, capture_output=True)
+    hashing = [etcdutl, "hashkv", tmp_path / "etcd/member/snap/db", "-w", "json"]
+    told = json.loads(subprocess.run(hashing, check=True, capture_output=True).stdout)
+    assert told["hash"] == hashkv(made.state).hash
+
+
 def test_the_list_shows_a_gap_and_a_fetch_into_it_is_refused(made):
     made.put(b"lost", b"")
     made.now_ms += 60_000
@@ -133,6 +153,7 @@ def test_a_harmed_segment_refuses_later_revisions_unless_it_was_repeated(made, h
     harmed = {"cut": content[:-1], "flipped": content[:-1] + b"?", "missing": None}
     if (wrong := harmed.get(harm, made.files[2].read_bytes())) is None:
         file.unlink()
+        assert "files are missing before revision 4" in backup(made, "verify").out
     else:
         file.write_bytes(wrong)
         told = backup(made, "verify")
@@ -170,6 +191,31 @@ def test_segments_are_encrypted_and_name_the_key_that_they_need(tmp_path):
     assert keys(fetch(made, "--revision=2", f"--encryption-key-file={tmp_path}/keys")) == [b"/k/0"]
     with pytest.raises(OSError, match="no key was given"):
         open_source(str(tmp_path / "fetched.db"), RealDisk())
+
+
+def test_a_key_is_needed_until_the_backup_before_its_segments_is_pruned(tmp_path):
+    old, between, new = (Key(bytes([number]) * 32) for number in range(3))
+    made = history(tmp_path, Keyring(lambda: [old]))
+    for key in (between, new):
+        made.keyring.replace([key])
+        made.put(b"later", b"")
+        made.wait(10)
+    made.back_up()
+    for _ in range(2):
+        revision = made.put(b"later", b"")
+        made.wait(300)
+    made.merge()
+    (tmp_path / "keys").write_text(new.line())
+    given = f"--encryption-key-file={tmp_path}/keys"
+    told = trine("encryption", "status", str(made.directory), given, "-w", "json")
+    assert json.loads(told.out)["missingKeys"] == sorted([old.id, between.id])
+    assert fetch(made, f"--revision={revision}", given).revision == revision
+
+
+def test_an_odd_error_of_a_destination_fails_only_that_call(tmp_path):
+    threads = worker.Threads(Location(str(tmp_path)), lambda: str(tmp_path))
+    with pytest.raises(BackupError, match="unexpected error: KeyError"):
+        trio.run(threads.run, lambda _storage: {}["ETag"])
 
 
 def test_pruning_keeps_the_changes_from_the_oldest_backup_on(made, monkeypatch):

@@ -176,7 +176,7 @@ def test_a_bucket_that_hangs_delays_no_write_and_leaves_a_gap_that_is_told(tmp_p
         listed = command.trine("backup", "list", *bucket).out
         told = [
             command.trine("backup", "fetch", keys, *bucket, target, str(tmp_path / f"{at}.db"))
-            for at, target in enumerate(("--revision=100", "--revision=450", f"--at={inside}"))
+            for at, target in enumerate(("--revision=201", "--revision=450", f"--at={inside}"))
         ]
     print(listed, told[2].err, sep="\n")
     print(
