@@ -12,8 +12,8 @@ from core.quotas.report import Count, LimitUse, Report
 
 READING_S: Final = 5
 STEADY_S: Final = 15
-REST_FACTOR: Final = 1000
-"""With thousands of resources readings become rarer, so that they take 0.1 % of a core."""
+REST_FACTOR: Final = 200
+"""With thousands of resources readings become rarer, so that they take 0.5 % of a core."""
 
 _NOTHING: Final = Count()
 

@@ -24,7 +24,7 @@ CHANGES_PER_REVISION_MAX: Final = 4
 SLICE_REVISIONS: Final = 100
 VALUES_PER_RESOURCE: Final = 8
 NODES_MAX: Final = 5_000
-"""Of one value: three times those of a usual Pod, or 640 KB of JSON."""
+"""Of one value: that is 640 KB of JSON at most, or 20,000 of its elements."""
 READING_S_MAX: Final = 0.05
 """CPU time after which no further value is begun."""
 REST_FACTOR: Final = 4

@@ -94,9 +94,11 @@ def writer_of(value: bytes, previous: bytes | None, *, nodes_max: int = NODES_MA
     advanced = [each for each in after.managers if _has_advanced(each, known.get(_identity(each)))]
     if advanced:
         return _only(advanced) or _only([each for each in advanced if each.time == newest])
+    if len(candidates) > _CANDIDATES_MAX:
+        return None
     # Times are whole seconds, so a second write within one leaves the entries as they were.
     new, old = tree_of(value, nodes_max=nodes_max), tree_of(previous, nodes_max=nodes_max)
-    if new is None or old is None or len(candidates) > _CANDIDATES_MAX:
+    if new is None or old is None:
         return None
     return _only([each for each in candidates if owns_a_change(each.fields, old, new)])
 

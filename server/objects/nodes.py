@@ -17,6 +17,7 @@ NODES_MAX: Final = 1 << 20
 """More than an object within kube-apiserver's limit of 3 MiB has."""
 
 _BYTES_PER_NODE: Final = 128
+_BYTES_PER_ELEMENT: Final = 32
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 
 
@@ -50,6 +51,8 @@ def from_json(data: bytes, budget: Budget, depth: int) -> Node:
 def parsed_json(data: bytes, budget: Budget) -> object:
     """Return what JSON holds, yet to be `checked`. Raises UnreadableError."""
     budget.spend(searched_bytes=len(data))
+    # The parser cannot be stopped, and small elements cost it far more than their bytes.
+    budget.spend(searched_bytes=_BYTES_PER_ELEMENT * sum(map(data.count, (b",", b"[", b"{"))))
     try:
         return json.loads(text_of(data))
     except (ValueError, RecursionError) as fault:

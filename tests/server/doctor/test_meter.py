@@ -1,6 +1,7 @@
 """Rates, writers, watchers and keys that are rewritten fast, on a state and a clock of the test."""
 
 import attrs
+import pytest
 import trio
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
@@ -10,7 +11,7 @@ from core.events.watch_types import WatchCreate, WatchStream
 from core.model.operations import Compact, DeleteRange, Put, Txn
 from core.mvcc.state import State
 from core.node import Node
-from server.doctor import writers
+from server.doctor import readings, writers
 from server.doctor.activity import Activity
 from server.doctor.facts import from_json, to_json
 from server.doctor.meter import Meter
@@ -23,6 +24,12 @@ from tests.support.random_states import do
 from tests.support.stored_objects import entry, widget, written_by
 
 WIDGETS = b"/registry/example.com/widgets/"
+
+
+@pytest.fixture(autouse=True)
+def _cpu_time_does_not_count():
+    with swapped(writers, "READING_S_MAX", 60), swapped(readings, "REST_FACTOR", 0):
+        yield
 
 
 class World:

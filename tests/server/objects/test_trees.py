@@ -183,6 +183,10 @@ def test_size_is_bounded():
     assert not any(tree_of(value, nodes_max=100) for value in values)
 
 
+def test_json_with_too_many_elements_is_not_even_parsed():
+    assert head_of(b'{"kind": "A", "spec": [' + b"[]," * 1000 + b"0]}", nodes_max=100) is None
+
+
 def test_changed_bytes_give_a_tree_or_none(tmp_path):
     random, read = Random(1), []
     for value, _ in [*corpus().values()] * 10:
