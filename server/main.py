@@ -34,6 +34,7 @@ _WITHOUT_DATA: Final = frozenset({"sim", "jepsen"})
 _WITH_OWN_FAULTS: Final = frozenset({"serve", "sim", "jepsen"})
 
 _KV: Final = "server.cli.kv.commands"
+_HISTORY: Final = "server.cli.history.reading"
 _SWITCHES: Final = frozenset(
     {"--debug", "--hex", "--insecure-skip-tls-verify", "--insecure-transport"}
 )
@@ -46,6 +47,9 @@ _COMMANDS: Final = {
     "get": (_KV, "Print a key or a range of keys, like etcdctl get."),
     "del": (_KV, "Delete a key or a range of keys, like etcdctl del."),
     "watch": (_KV, "Print changes of keys as they happen, like etcdctl watch."),
+    "history": (_HISTORY, "Show when an object or a key changed, who wrote it, and what changed."),
+    "diff": (_HISTORY, "Show what has changed since a time."),
+    "undo": ("server.cli.history.undo", "Bring back what was deleted, in the running cluster."),
     "status": ("server.cli.status", "Show the status of members, like etcdctl endpoint status."),
     "doctor": ("server.cli.doctor", "Say whether a cluster is well, and what to do if not."),
     "top": ("server.cli.top", "Show size, writes and writers by resource, live."),

@@ -49,6 +49,7 @@ OWNERS = {
         "jepsen",
         "server",
         "server/cli",
+        "server/cli/history",
         "server/cli/kv",
         "server/move",
         "sim",
@@ -79,7 +80,7 @@ OWNERS = {
     "outcome": {"net/transport", "sim/environment", "sim/tier_2"},
     "prometheus_client": {"server/http"},
     "pysyncobj": {"net/raft/pysyncobj"},
-    "rich": {"server/cli", "sim/batches"},
+    "rich": {"server/cli", "server/cli/history", "sim/batches"},
     "setuptools": {"net/native", "server"},
     "sortedcontainers": {"core/mvcc"},
     "trio": {

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14net/pb/history.proto\x12\x07trinepb\"\x0e\n\x0cTimesRequest\"X\n\rTimesResponse\x12\x0e\n\x06now_ms\x18\x01 \x01(\x03\x12\x10\n\x08times_ms\x18\x02 \x03(\x03\x12\x11\n\trevisions\x18\x03 \x03(\x03\x12\x12\n\nbackup_dir\x18\x04 \x01(\x0c\"\x9c\x01\n\x0eLogUndoRequest\x12\r\n\x05scope\x18\x01 \x01(\t\x12\x16\n\x0esince_revision\x18\x02 \x01(\x03\x12\x0f\n\x07planned\x18\x03 \x01(\x03\x12\x11\n\thas_ended\x18\x04 \x01(\x08\x12\x10\n\x08restored\x18\x05 \x01(\x03\x12\x16\n\x0e\x66irst_revision\x18\x06 \x01(\x03\x12\x15\n\rlast_revision\x18\x07 \x01(\x03\"\x11\n\x0fLogUndoResponse2\x7f\n\x07History\x12\x36\n\x05Times\x12\x15.trinepb.TimesRequest\x1a\x16.trinepb.TimesResponse\x12<\n\x07LogUndo\x12\x17.trinepb.LogUndoRequest\x1a\x18.trinepb.LogUndoResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14net/pb/history.proto\x12\x07trinepb\"\x0e\n\x0cTimesRequest\"i\n\rTimesResponse\x12\x0e\n\x06now_ms\x18\x01 \x01(\x03\x12\x10\n\x08times_ms\x18\x02 \x03(\x03\x12\x11\n\trevisions\x18\x03 \x03(\x03\x12\x12\n\nbackup_dir\x18\x04 \x01(\x0c\x12\x0f\n\x07lineage\x18\x05 \x01(\x04\"\x9c\x01\n\x0eLogUndoRequest\x12\r\n\x05scope\x18\x01 \x01(\t\x12\x16\n\x0esince_revision\x18\x02 \x01(\x03\x12\x0f\n\x07planned\x18\x03 \x01(\x03\x12\x11\n\thas_ended\x18\x04 \x01(\x08\x12\x10\n\x08restored\x18\x05 \x01(\x03\x12\x16\n\x0e\x66irst_revision\x18\x06 \x01(\x03\x12\x15\n\rlast_revision\x18\x07 \x01(\x03\"\x11\n\x0fLogUndoResponse2\x7f\n\x07History\x12\x36\n\x05Times\x12\x15.trinepb.TimesRequest\x1a\x16.trinepb.TimesResponse\x12<\n\x07LogUndo\x12\x17.trinepb.LogUndoRequest\x1a\x18.trinepb.LogUndoResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,11 +34,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TIMESREQUEST']._serialized_start=33
   _globals['_TIMESREQUEST']._serialized_end=47
   _globals['_TIMESRESPONSE']._serialized_start=49
-  _globals['_TIMESRESPONSE']._serialized_end=137
-  _globals['_LOGUNDOREQUEST']._serialized_start=140
-  _globals['_LOGUNDOREQUEST']._serialized_end=296
-  _globals['_LOGUNDORESPONSE']._serialized_start=298
-  _globals['_LOGUNDORESPONSE']._serialized_end=315
-  _globals['_HISTORY']._serialized_start=317
-  _globals['_HISTORY']._serialized_end=444
+  _globals['_TIMESRESPONSE']._serialized_end=154
+  _globals['_LOGUNDOREQUEST']._serialized_start=157
+  _globals['_LOGUNDOREQUEST']._serialized_end=313
+  _globals['_LOGUNDORESPONSE']._serialized_start=315
+  _globals['_LOGUNDORESPONSE']._serialized_end=332
+  _globals['_HISTORY']._serialized_start=334
+  _globals['_HISTORY']._serialized_end=461
 # @@protoc_insertion_point(module_scope)

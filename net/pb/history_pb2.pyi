@@ -11,16 +11,18 @@ class TimesRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class TimesResponse(_message.Message):
-    __slots__ = ("now_ms", "times_ms", "revisions", "backup_dir")
+    __slots__ = ("now_ms", "times_ms", "revisions", "backup_dir", "lineage")
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     TIMES_MS_FIELD_NUMBER: _ClassVar[int]
     REVISIONS_FIELD_NUMBER: _ClassVar[int]
     BACKUP_DIR_FIELD_NUMBER: _ClassVar[int]
+    LINEAGE_FIELD_NUMBER: _ClassVar[int]
     now_ms: int
     times_ms: _containers.RepeatedScalarFieldContainer[int]
     revisions: _containers.RepeatedScalarFieldContainer[int]
     backup_dir: bytes
-    def __init__(self, now_ms: _Optional[int] = ..., times_ms: _Optional[_Iterable[int]] = ..., revisions: _Optional[_Iterable[int]] = ..., backup_dir: _Optional[bytes] = ...) -> None: ...
+    lineage: int
+    def __init__(self, now_ms: _Optional[int] = ..., times_ms: _Optional[_Iterable[int]] = ..., revisions: _Optional[_Iterable[int]] = ..., backup_dir: _Optional[bytes] = ..., lineage: _Optional[int] = ...) -> None: ...
 
 class LogUndoRequest(_message.Message):
     __slots__ = ("scope", "since_revision", "planned", "has_ended", "restored", "first_revision", "last_revision")

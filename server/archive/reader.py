@@ -102,8 +102,13 @@ class Archive:
         cluster_id: int = 0,
         lineage: int | None = None,
         timeline_id: str = "",
+        on_file: Callable[[ChangesFile], None] = lambda _: None,
     ) -> None:
-        """`disk` has the keys. Each of the other arguments leaves out the timelines without it."""
+        """`disk` has the keys, and `on_file` is told of each file that is read.
+
+        Each of the other arguments leaves out the timelines without it.
+        """
+        self._on_file = on_file
         self.disk = disk
         self._storage = storage
         self._cluster_id = cluster_id
@@ -384,6 +389,7 @@ class Archive:
         Another file may have the same changes: the writer merges files, and may repeat one.
         """
         keyring = keyring_of(self.disk)
+        self._on_file(file)
         try:
             for stored in self._storage.segments(file):
                 try:

@@ -9,6 +9,7 @@ from typing import TypeAlias, TypeVar
 
 import click
 
+from server.archive.catalogue import ChangesFile
 from server.archive.reader import Archive
 from server.archive.storage import open_storage
 from server.cli.keys import disk_of
@@ -63,7 +64,12 @@ def location_of(read: Reader) -> Location:
     return location
 
 
-def open_archive(flags: Flags, cluster_id: int = 0, lineage: int | None = None) -> Archive | None:
+def open_archive(
+    flags: Flags,
+    cluster_id: int = 0,
+    lineage: int | None = None,
+    on_file: Callable[[ChangesFile], None] = lambda _: None,
+) -> Archive | None:
     """Return the archive that `archive_options` name; None if nothing names a destination.
 
     Raises click.UsageError, BackupError and OSError.
@@ -73,4 +79,11 @@ def open_archive(flags: Flags, cluster_id: int = 0, lineage: int | None = None) 
         return None
     disk, timeline_id = disk_of(encryption(read).source), flags.get("timeline") or ""
     storage = open_storage(location_of(read))
-    return Archive(storage, disk, cluster_id=cluster_id, lineage=lineage, timeline_id=timeline_id)
+    return Archive(
+        storage,
+        disk,
+        cluster_id=cluster_id,
+        lineage=lineage,
+        timeline_id=timeline_id,
+        on_file=on_file,
+    )

@@ -323,10 +323,13 @@ class Connection:
                 answers += [each.result() for each in calls]
         return answers
 
-    def watch(self, request: rpc_pb2.WatchRequest) -> Iterator[rpc_pb2.WatchResponse]:
+    def watch(
+        self, request: rpc_pb2.WatchRequest, *, progress_s: float | None = None
+    ) -> Iterator[rpc_pb2.WatchResponse]:
         """Begin one watch; yield what the member sends, until the connection is closed.
 
-        A member that loses its leader ends it, since it would fall behind unnoticed.
+        A member that loses its leader ends it, since it would fall behind unnoticed. `progress_s`
+        is the time between two requests for a progress notification; None: none is sent.
         """
         watch = self._channel.stream_stream(
             "/etcdserverpb.Watch/Watch",
@@ -337,13 +340,17 @@ class Connection:
 
         def requests() -> Iterator[rpc_pb2.WatchRequest]:
             yield request
-            ended.wait()  # etcd ends the watch once there are no further requests.
+            # etcd ends the watch once there are no further requests.
+            while not ended.wait(progress_s):
+                yield rpc_pb2.WatchRequest(progress_request=rpc_pb2.WatchProgressRequest())
 
+        responses = watch(requests(), metadata=(*self._metadata, _REQUIRES_LEADER))
         try:
             with _told(self._access, self._endpoint):
-                yield from watch(requests(), metadata=(*self._metadata, _REQUIRES_LEADER))
+                yield from responses
         finally:
             ended.set()
+            responses.cancel()
 
     def close(self) -> None:
         """End all requests; those of other threads raise CallError."""

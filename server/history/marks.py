@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 MARKS_MAX: Final = 8_192
 """128 KiB. With one mark a second, the last hour keeps them all."""
+EXACT_MS: Final = 2_000
 
 
 class Period(NamedTuple):
@@ -19,6 +20,12 @@ class Period(NamedTuple):
 
     after_ms: int | None
     by_ms: int | None
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether it is as short as marks of each second make it."""
+        after_ms, by_ms = self
+        return after_ms is not None and by_ms is not None and by_ms - after_ms <= EXACT_MS
 
 
 class Marks:

@@ -1,6 +1,7 @@
 """Answers the gRPC service History: the member's marks, and the log lines of an undo."""
 
 import os
+from collections.abc import Callable
 from typing import Final
 
 from net.etcd.maintenance import DoctorRequest
@@ -14,9 +15,12 @@ SCOPE_CHARS_MAX: Final = 300
 class HistoryService:
     """Answers each call at once; while auth is enabled, only those of root."""
 
-    def __init__(self, timekeeper: Timekeeper, backup_dir: str, log: Logger) -> None:
+    def __init__(
+        self, timekeeper: Timekeeper, backup_dir: str, lineage: Callable[[], int], log: Logger
+    ) -> None:
         self._timekeeper = timekeeper
         self._backup_dir = backup_dir
+        self._lineage = lineage
         self._log = log
 
     def answer(self, asked: DoctorRequest) -> None:
@@ -37,6 +41,7 @@ class HistoryService:
             times_ms=marks.times_ms,
             revisions=marks.revisions,
             backup_dir=os.fsencode(self._backup_dir),
+            lineage=self._lineage(),
         )
 
     def _log_undo(self, told: pb.LogUndoRequest) -> None:

@@ -18,6 +18,7 @@ import trio
 from core.model.errors import UNIMPLEMENTED, Failure
 from net.etcd.maintenance import DoctorRequest
 from net.observe.telemetry import Logger
+from net.store.meta import LINEAGE_NOTE, noted_id
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.configuration.config import Config
 from server.configuration.memory import memory_use
@@ -171,7 +172,10 @@ class MemberMonitor:
         path = "" if backups is None else backups.location.path
         if backups is not None and not backups.location.is_bucket:
             path = os.path.abspath(path)
-        return HistoryService(self._timekeeper, path, self._log)
+        driver = self._opened.driver
+        return HistoryService(
+            self._timekeeper, path, lambda: noted_id(driver.store.meta, LINEAGE_NOTE), self._log
+        )
 
     @cached_property
     def quota(self) -> QuotaService:

@@ -81,6 +81,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "maintenance": Part(9, 600, (*_JOBS, "net/event_loop/", "net/store/", "net/peers/s")),
     "peers": Part(1, 20, ("net/peers/",)),
     "transfers": Part(3, 90, ("net/peers/s", "net/store/installing", "net/store/seal")),
+    "undo": Part(0.8, 90, ("server/history/",)),
     "dials": Part(0.4, 8, ("net/peers/dial",)),
     "greetings": Part(1.5, 25, (*_GREETING, "core/cluster/removal")),
     "joins": Part(0.5, 60, ("server/trust/service", "server/trust/tokens", "server/management/t")),

@@ -32,6 +32,7 @@ from sim.planted.rotting import ROTTING
 from sim.planted.sharing import SHARING
 from sim.planted.small_parts import SMALL_PARTS
 from sim.planted.stalling import STALLING
+from sim.planted.undoing import UNDOING
 from sim.planted.watching import WATCHING
 from sim.planted.writing import WRITING
 
@@ -40,7 +41,7 @@ _GROUPS: Final = (
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
-    ARCHIVING, LIMITING,
+    ARCHIVING, LIMITING, UNDOING,
 )  # fmt: skip
 
 _TWICE: Final = (

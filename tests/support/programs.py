@@ -58,6 +58,9 @@ ETCDUTL = Program("etcdutl", "etcd-{etcd}", ("TRINE_ETCDUTL",))
 OLD_ETCD = Program("etcd", "etcd-{old_etcd}", ("TRINE_ETCD35",))
 OLDEST_ETCD = Program("etcd", "oldest_etcd-{oldest_etcd}", ("TRINE_ETCD34",))
 KUBE_APISERVER = Program("kube-apiserver", "kubernetes-{kubernetes}", ("TRINE_KUBE_APISERVER",))
+KUBE_CONTROLLER_MANAGER = Program(
+    "kube-controller-manager", "kubernetes-{kubernetes}", ("TRINE_KUBE_CONTROLLER_MANAGER",)
+)
 KUBECTL = Program("kubectl", "kubernetes-{kubernetes}", ("TRINE_KUBECTL",))
 PROMTOOL = Program("promtool", "promtool-debian", ("TRINE_PROMTOOL",))
 

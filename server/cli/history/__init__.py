@@ -1,0 +1,1 @@
+"""`trine history`, `diff` and `undo`: their options, their connection, and their output."""

@@ -1,0 +1,150 @@
+"""One undo from its question to its last write: which revisions it covers, and what it reads first.
+
+Rule: all of the past is read before the plan is shown, so a compaction cannot overtake the user.
+While an undo since a time writes, a key holds its revisions: "10m ago" means something else when
+the command is run again.
+"""
+
+import json
+from collections.abc import Collection, Iterator
+from enum import Enum, auto
+from typing import NamedTuple
+
+from server.history.changes import Past
+from server.history.cluster import Cluster
+from server.history.deletions import OWN_PREFIX, Deletions, deletions_in, last_deletion
+from server.history.fields import node_at
+from server.history.marks import EXACT_MS
+from server.history.names import bytes_of, text_of
+from server.history.planning import Fate, Step, plan
+from server.history.present import Present
+from server.history.restoring import Outcome, restore
+from server.history.scopes import Scope
+from server.objects.trees import tree_of
+
+
+class Since(NamedTuple):
+    """Where a user begins: at a revision, or at a time as it was typed and understood."""
+
+    revision: int | None = None
+    time_ms: int | None = None
+    text: str = ""
+
+    def revision_in(self, past: Past) -> int:
+        """Return the revision after which changes count. It may be older than the past."""
+        if self.time_ms is not None:
+            return past.revision_at(self.time_ms) or 1
+        return min(self.revision or 1, past.last)
+
+    def may_follow(self, revision: int, past: Past) -> bool:
+        """Whether this is a time, and a revision is not known to be written since."""
+        if self.time_ms is None:
+            return False
+        return (past.period_of(revision).after_ms or 0) < self.time_ms - EXACT_MS
+
+
+class Basis(Enum):
+    """How the revisions of an undo were chosen."""
+
+    ASKED = auto()
+    LAST_DELETION = auto()
+    WIDENED = auto()
+    """The deletion of the named object had begun before what was asked for."""
+    RESUMED = auto()
+    """They are those of an undo that was interrupted."""
+
+
+class Window(NamedTuple):
+    """The revisions whose deletions are undone: after `after`, up to `last`."""
+
+    after: int
+    last: int
+    basis: Basis
+
+
+class UndoError(Exception):
+    """No plan can be made; the text says why."""
+
+
+class Undo(NamedTuple):
+    """A plan, with all that it needs from the past."""
+
+    scope: Scope
+    since: Since | None
+    window: Window
+    deletions: Deletions
+    steps: list[Step]
+    is_cut_short: bool
+    """Whether the past begins later than the window should."""
+    may_reach_too_far: bool
+    """Whether it restores something that may have been deleted before the time asked for."""
+
+    def having(self, fate: Fate) -> list[Step]:
+        """Return the steps with one fate."""
+        return [step for step in self.steps if step.fate is fate]
+
+
+def prepare(
+    cluster: Cluster, past: Past, scope: Scope, since: Since | None, keys_in_use: Collection[str]
+) -> Undo:
+    """Return the plan; without `since`, for the last deletion of the scope's anchor.
+
+    It writes nothing. Raises UndoError, and what the cluster and the past raise.
+    """
+    asked = _last(past, scope) if since is None else _asked(cluster, past, scope, since)
+    window = asked._replace(after=past.readable(asked.after))
+    deletions = deletions_in(past, scope, window.after, window.last)
+    is_under_way = any(each.key == scope.anchor and not each.version for each in deletions.deleted)
+    earlier = last_deletion(past, scope, window.after) if is_under_way else None
+    if earlier is not None and earlier.after < window.after:
+        window = Window(earlier.after, window.last, Basis.WIDENED)
+        deletions = deletions_in(past, scope, window.after, window.last)
+    steps = plan(deletions.deleted, Present(cluster, scope.layout), keys_in_use)
+    began = min((each.deleted.began for each in steps if each.fate is Fate.RESTORE), default=0)
+    is_asked = window.basis is Basis.ASKED
+    reaches_too_far = bool(began and is_asked and since and since.may_follow(began, past))
+    return Undo(scope, since, window, deletions, steps, asked.after < past.first, reaches_too_far)
+
+
+def carry_out(undo: Undo, cluster: Cluster, keys_in_use: Collection[str]) -> Iterator[Outcome]:
+    """Write what a plan restores; yield each outcome. Raises what the cluster raises."""
+    since, window, key = undo.since, undo.window, _key_of(undo.scope)
+    is_noted = since is not None and since.time_ms is not None and bool(undo.having(Fate.RESTORE))
+    if since is not None and is_noted:
+        note = {"asked": _asked_text(undo.scope, since), "after": window.after, "last": window.last}
+        while cluster.put_if((), key, json.dumps(note).encode(), 0) is None:
+            continue
+    yield from restore(undo.steps, cluster, undo.scope.layout, keys_in_use)
+    has_finished = window.basis is Basis.RESUMED or undo.having(Fate.RESTORE)
+    if has_finished and cluster.read_each([key]).versions:
+        cluster.delete(key)
+
+
+def _last(past: Past, scope: Scope) -> Window:
+    found = last_deletion(past, scope, past.last)
+    if found is None:
+        return Window(past.last, past.last, Basis.LAST_DELETION)
+    if found.is_opaque:
+        raise UndoError(
+            f"{scope.label} is encrypted, so the beginning of its deletion cannot be seen: name a "
+            "time before it with --since"
+        )
+    return Window(found.after, found.last, Basis.LAST_DELETION)
+
+
+def _asked(cluster: Cluster, past: Past, scope: Scope, since: Since) -> Window:
+    for version in cluster.read_each([_key_of(scope)]).versions:
+        note = tree_of(version.value or b"")
+        after, last = node_at(note, "after"), node_at(note, "last")
+        is_same = node_at(note, "asked") == _asked_text(scope, since)
+        if is_same and isinstance(after, int) and isinstance(last, int):
+            return Window(after, min(last, past.last), Basis.RESUMED)
+    return Window(since.revision_in(past), past.last, Basis.ASKED)
+
+
+def _key_of(scope: Scope) -> bytes:
+    return OWN_PREFIX + bytes_of(scope.label)
+
+
+def _asked_text(scope: Scope, since: Since) -> str:
+    return ascii(f"{text_of(scope.layout.root)} since {since.text}")
