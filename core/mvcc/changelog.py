@@ -142,7 +142,7 @@ class ChangeLog:
                     found += entry[: count - len(found)]
         return found[:count]
 
-    def entries_from(self, revision: int, count: int) -> tuple[list[Entry | None], Sequence[int]]:
+    def entries_from(self, revision: int, count: int) -> tuple[list[Entry | None], "array[int]"]:
         """Return up to `count` entries from a revision of the log on, and their `superseded`."""
         entries: list[Entry | None] = []
         superseded = array("q")

@@ -7,6 +7,7 @@ prefixes. An `Account` is a sum of cells. `core.quotas.counts` fills them.
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterable
+from struct import Struct
 
 from core.quotas.limits import UNLIMITED_BYTES, Limit, Limits
 from core.quotas.report import Count
@@ -20,41 +21,54 @@ DIRECTORIES_MAX = 32_768
 """Directories whose cell is remembered, if they are no longer than `DIRECTORY_BYTES_MAX`."""
 DIRECTORY_BYTES_MAX = 256
 
+_NUMBER = Struct("q")
+
 
 class OldVersions:
-    """Sizes of old versions, by the ascending compact revisions that free them."""
+    """Sizes of old versions, by the ascending compact revisions that free them.
+
+    Both are packed numbers of 64 bits, to which the native module can append.
+    """
 
     __slots__ = ("_summed", "_summed_bytes", "revisions", "sizes")
 
     def __init__(self) -> None:
-        self.revisions = array("q")
-        self.sizes = array("q")
+        self.revisions = bytearray()
+        self.sizes = bytearray()
         self._summed = self._summed_bytes = 0
+        """Up to this offset the sizes have this sum."""
+
+    def __len__(self) -> int:
+        return len(self.sizes) // _NUMBER.size
 
     def add(self, revision: int, size_bytes: int) -> None:
         """Add a version that a compaction at `revision` frees."""
-        self.revisions.append(revision)
-        self.sizes.append(size_bytes)
+        self.revisions += _NUMBER.pack(revision)
+        self.sizes += _NUMBER.pack(size_bytes)
 
     def size_bytes(self) -> int:
         """Return the sum. Cost O(versions added since the last call)."""
-        self._summed_bytes += sum(self.sizes[self._summed :])
-        self._summed = len(self.sizes)
+        if self._summed < len(self.sizes):
+            self._summed_bytes += sum(array("q", self.sizes[self._summed :]))
+            self._summed = len(self.sizes)
         return self._summed_bytes
 
     def compact(self, revision: int) -> None:
         """Drop what a compaction at this revision frees."""
-        if count := bisect_right(self.revisions, revision):
-            self._summed_bytes -= sum(self.sizes[: min(count, self._summed)])
-            self._summed = max(0, self._summed - count)
-            del self.revisions[:count], self.sizes[:count]
+        if not self.sizes:
+            return
+        with memoryview(self.revisions).cast("q") as revisions:
+            end = bisect_right(revisions, revision) * _NUMBER.size
+        self._summed_bytes -= sum(array("q", self.sizes[: min(end, self._summed)]))
+        self._summed = max(0, self._summed - end)
+        del self.revisions[:end], self.sizes[:end]
 
 
 class Account:
     """The keys of one resource, or below one prefix, and the limit on them."""
 
     __slots__ = (
-        "cells", "earlier", "limit", "limit_bytes", "live_bytes", "prefix", "refused", "resource",
+        "cells", "earlier", "limit", "limit_bytes", "prefix", "refused", "resource", "room_bytes",
     )  # fmt: skip
 
     def __init__(self, prefix: bytes, resource: Resource | None) -> None:
@@ -62,16 +76,22 @@ class Account:
         self.resource = resource
         """None for a limited prefix."""
         self.cells: list[Cell] = []
-        self.live_bytes = 0
         self.limit: Limit | None = None
-        self.limit_bytes = UNLIMITED_BYTES
+        self.limit_bytes = self.room_bytes = UNLIMITED_BYTES
         self.refused = 0
         self.earlier = Count()
         """The writes from before these counts began."""
 
+    @property
+    def live_bytes(self) -> int:
+        """The live keys with their newest versions."""
+        return self.limit_bytes - self.room_bytes
+
     def set_limit(self, limit: Limit | None) -> None:
         """Replace the limit."""
+        live_bytes = self.live_bytes
         self.limit_bytes = UNLIMITED_BYTES if limit is None else limit.size_bytes
+        self.room_bytes = self.limit_bytes - live_bytes
         self.limit = None if limit is None or limit.is_unlimited else limit
 
     def count(self) -> Count:
@@ -82,29 +102,40 @@ class Account:
 class Cell:
     """The keys that belong to the same accounts."""
 
-    __slots__ = (
-        "accounts", "buried", "grown_bytes", "guards", "keys", "live_bytes", "replaced", "writes",
-        "written_bytes",
-    )  # fmt: skip
+    __slots__ = ("accounts", "buried", "guards", "replaced", "sums")
 
     def __init__(self, accounts: tuple[Account, ...], guards: tuple[Account, ...]) -> None:
         self.accounts = accounts
         self.guards = guards
         """The accounts whose limits may refuse a write to these keys, narrowest first."""
-        self.keys = self.live_bytes = self.writes = self.written_bytes = 0
-        self.grown_bytes = 0
-        """Within a slice: what is not yet added to `live_bytes`, here and in the accounts."""
+        self.sums = array("q", (0, 0, 0, 0))
+        """Keys, live bytes, writes and written bytes."""
         self.replaced = OldVersions()
         self.buried = OldVersions()
         """Tombstones, which go a revision later than what they replace."""
 
+    def wrote(self, size_bytes: int) -> None:
+        """Count a write."""
+        self.sums[2] += 1
+        self.sums[3] += size_bytes
+
+    def grow(self, keys: int, grown_bytes: int) -> int:
+        """Add live keys and bytes, or take some away; return the least room of its accounts."""
+        self.sums[0] += keys
+        self.sums[1] += grown_bytes
+        least_bytes = UNLIMITED_BYTES
+        for account in self.accounts:
+            account.room_bytes -= grown_bytes
+            if account.room_bytes < least_bytes:
+                least_bytes = account.room_bytes
+        return least_bytes
+
     def count(self) -> Count:
         """Return its count."""
-        old_versions = len(self.replaced.sizes) + len(self.buried.sizes)
+        keys, live_bytes, writes, written_bytes = self.sums
+        old_versions = len(self.replaced) + len(self.buried)
         old_bytes = self.replaced.size_bytes() + self.buried.size_bytes()
-        return Count(
-            self.keys, self.live_bytes, old_versions, old_bytes, self.writes, self.written_bytes
-        )
+        return Count(keys, live_bytes, old_versions, old_bytes, writes, written_bytes)
 
 
 def total(counts: Iterable[Count]) -> Count:
@@ -122,10 +153,10 @@ class Accounts:
         """The resources for which the table had no room."""
         self.cells: dict[tuple[Account, Account | None, int], Cell] = {}
         self.by_directory: dict[bytes | None, Cell] = {}
-        """A cache for `cell_of`: by the key before its last slash, or None if it has no slash."""
+        """A cache for `cell_of`: by `directory_of`."""
         self._rows_left = {True: RESOURCES_MAX, False: OTHER_PREFIXES_MAX}
         self._lengths = sorted({len(prefix) for prefix in self.prefixes}, reverse=True)
-        self._divided = {_directory(each) for each in self.prefixes if not each.endswith(b"/")}
+        self._divided = {directory_of(each) for each in self.prefixes if not each.endswith(b"/")}
         """Directories of which only some keys are below a limited prefix."""
         self._limits = limits
         self.set_limits(limits)
@@ -142,7 +173,7 @@ class Accounts:
 
     def cell_of(self, key: bytes) -> Cell:
         """Return the cell of a key."""
-        directory = _directory(key)
+        directory = directory_of(key)
         if (cell := self.by_directory.get(directory)) is not None:
             return cell
         cell = self._find_cell(key)
@@ -186,6 +217,7 @@ class Accounts:
         return cell
 
 
-def _directory(key: bytes) -> bytes | None:
+def directory_of(key: bytes) -> bytes | None:
+    """Return a key before its last slash; None if it has no slash."""
     head, slash, _ = key.rpartition(b"/")
     return head if slash else None

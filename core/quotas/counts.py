@@ -8,7 +8,8 @@ Nothing here is replicated or hashed. INV-COUNTS-EXACT.
 """
 
 from bisect import bisect_right
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
+from itertools import groupby
 from operator import attrgetter
 
 from core.model.limits import KEY_COST_BYTES, VERSION_COST_BYTES
@@ -16,7 +17,9 @@ from core.model.records import Version
 from core.mvcc.index import KeyIndex
 from core.mvcc.state import NOT_COMPACTED, State
 from core.mvcc.superseded import framed_size
-from core.quotas.accounts import Account, Accounts, Cell
+from core.quotas.accounts import Accounts, Cell
+from core.quotas.limits import UNLIMITED_BYTES
+from core.quotas.usual_counts import count_puts
 
 WAITING_CHANGES = 512
 """A slice is due once so many changes wait: before their versions become deltas."""
@@ -43,7 +46,7 @@ class Counts:
         """How many of its changes were followed."""
         self._scan_from: bytes | None = b""
         self._compact_revision = NOT_COMPACTED
-        self._grown: set[Cell] = set()
+        self._room_bytes = UNLIMITED_BYTES
 
     @property
     def is_complete(self) -> bool:
@@ -60,9 +63,9 @@ class Counts:
         """Whether the newest compaction is not followed yet: the cursor reads what it frees."""
         return self._compact_revision < self._state.compact_revision
 
-    def step(self) -> Collection[Account]:
-        """Do one slice; return the accounts whose live bytes may have changed."""
-        state = self._state
+    def step(self) -> int:
+        """Do one slice; return the least room that an account had after a change in it."""
+        state, self._room_bytes = self._state, UNLIMITED_BYTES
         if not self.is_current:
             self._follow()
         if self.is_current and self._scan_from is not None:
@@ -71,37 +74,22 @@ class Counts:
         self.due_at = state.change_count + WAITING_CHANGES if is_done else 0
         if self._compact_revision < state.compact_revision < self._revision:
             self._compact(state.compact_revision)
-        return self._settle()
+        return self._room_bytes
 
     def _follow(self) -> None:
-        log, accounts = self._state.changes, self.accounts
-        cached, grown, is_complete = accounts.by_directory.get, self._grown, self.is_complete
-        first, left = max(self._revision, log.first), SLICE_CHANGES
+        log, cells, is_complete = self._state.changes, self.accounts.by_directory, self.is_complete
+        first, left, at = max(self._revision, log.first), SLICE_CHANGES, 0
         entries, superseded = log.entries_from(first, left)
-        for entry, replaced_bytes in zip(entries, superseded, strict=True):
-            if type(entry) is Version and is_complete and entry.version:
-                # As `take` for a put that has a revision of its own, without a call (hot path).
-                key = entry.key
-                head, slash, _ = key.rpartition(b"/")
-                cell = cached(head if slash else None) or accounts.cell_of(key)
-                size = len(entry.framed) + VERSION_COST_BYTES
-                cell.writes += 1
-                cell.written_bytes += size
-                if replaced_bytes:
-                    old = cell.replaced
-                    old.revisions.append(entry.mod)
-                    old.sizes.append(replaced_bytes)
-                    if size == replaced_bytes:
-                        continue
-                    cell.grown_bytes += size - replaced_bytes
-                else:
-                    cell.keys += 1
-                    cell.grown_bytes += size + len(key) + KEY_COST_BYTES
-                grown.add(cell)
-            elif isinstance(entry, Version):
+        while at < len(entries):
+            if is_complete:
+                at, room_bytes = count_puts(entries, superseded, at, cells)
+                self._room_bytes = min(self._room_bytes, room_bytes)
+            entry = entries[at] if at < len(entries) else None
+            if isinstance(entry, Version):
                 self.take(entry)
             elif entry and (left := self._take_part(entry, left)) < 0:
                 return
+            at += 1
         self._revision = first + len(entries)
 
     def _take_part(self, changes: Sequence[Version], left: int) -> int:
@@ -129,43 +117,30 @@ class Counts:
             cell.buried.add(change.mod + 1, size)
         if change.number <= self.began_at:
             return
-        cell.writes += 1
-        cell.written_bytes += size
+        cell.wrote(size)
         if self._scan_from is None or change.key < self._scan_from:
             keys = -1 if change.is_tombstone else int(change.version == 1)
-            cell.keys += keys
-            cell.grown_bytes += keys * (len(change.key) + KEY_COST_BYTES) - replaced_bytes
-            cell.grown_bytes += 0 if change.is_tombstone else size
-            self._grown.add(cell)
+            grown_bytes = keys * (len(change.key) + KEY_COST_BYTES) - replaced_bytes
+            self._grow(cell, keys, grown_bytes if change.is_tombstone else grown_bytes + size)
 
     def _scan(self, start: bytes) -> None:
         index, cell_of = self._state.index, self.accounts.cell_of
         low, high = index.positions(start, None)
         end = min(high, low + SLICE_KEYS)
-        for version in index.versions_between(low, end):
-            start = version.key
-            cell = cell_of(start)
-            cell.keys += 1
-            cell.grown_bytes += len(start) + len(version.framed) + _KEY_AND_VERSION_BYTES
-            self._grown.add(cell)
-        self._scan_from = None if end == high else start + b"\0"
+        versions = index.versions_between(low, end)
+        for cell, group in groupby(versions, lambda version: cell_of(version.key)):
+            sizes = [len(version.key) + len(version.framed) for version in group]
+            self._grow(cell, len(sizes), sum(sizes) + len(sizes) * _KEY_AND_VERSION_BYTES)
+        self._scan_from = None if end == high else versions[-1].key + b"\0"
+
+    def _grow(self, cell: Cell, keys: int, grown_bytes: int) -> None:
+        self._room_bytes = min(self._room_bytes, cell.grow(keys, grown_bytes))
 
     def _compact(self, revision: int) -> None:
         self._compact_revision = revision
         for cell in self.accounts.cells.values():
             cell.replaced.compact(revision)
             cell.buried.compact(revision)
-
-    def _settle(self) -> set[Account]:
-        changed: set[Account] = set()
-        for cell in self._grown:
-            grown_bytes, cell.grown_bytes = cell.grown_bytes, 0
-            cell.live_bytes += grown_bytes
-            for account in cell.accounts:
-                account.live_bytes += grown_bytes
-            changed.update(cell.accounts)
-        self._grown.clear()
-        return changed
 
 
 def _is_replaced_at_once(index: KeyIndex, tombstone: Version) -> bool:

@@ -6,7 +6,8 @@ value. Like the quota, it is judged before the proposal, at the state that the m
 the log and its application stay those of every release.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
+from operator import attrgetter
 
 from core.model.errors import RESOURCE_EXHAUSTED, Failure
 from core.model.operations import Command, CompareResult, CompareTarget, Operation, Put, Txn
@@ -21,6 +22,8 @@ GROWTH_BYTES_MAX = 1024
 """Kubernetes begins a deletion by adding a timestamp, finalizers and conditions to the object."""
 RECOUNT_CHANGES_MIN = 100_000
 """A full table is made anew after so many changes, or one for each key if that is more."""
+
+_room_bytes = attrgetter("room_bytes")
 
 
 class PrefixQuotas:
@@ -44,11 +47,8 @@ class PrefixQuotas:
         """Counts that replace `_counts` once they are complete."""
         self._lacks_accounts = False
         """Whether a limit has a prefix that the newest counts do not know."""
-        self._full: set[Account] = set()
         self._room_bytes = 0
-        """No account outside `_full` had less room when the counts last followed the log."""
-        self._stale_from_bytes = 0
-        """The `resident_bytes` from which an account may have used up that room."""
+        """No account had less room when the counts last followed the log."""
         self._measured_at = 0
         self._measure_all()
         self._follow()
@@ -59,14 +59,14 @@ class PrefixQuotas:
         """Return the account whose limit refuses a command, which has no user; else None."""
         if not isinstance(command, Put | Txn):
             return None
-        for key in growing_keys(self._state, command):
-            if self._state.resident_bytes >= self._stale_from_bytes:
-                self._follow()
-            if self._full and self._full_above(key) is not None:
-                self._follow()  # Keys may have been deleted.
-                if (account := self._full_above(key)) is not None:
-                    return account
-        return None
+        if not (keys := list(growing_keys(self._state, command))):
+            return None
+        if self._state.resident_bytes >= self.judges_from_bytes:
+            self._follow()
+        if self._room_bytes > 0:
+            return None
+        guards = (each for key in keys for each in self._counts.accounts.cell_of(key).guards)
+        return next((each for each in guards if each.room_bytes <= 0), None)
 
     def refuse(self, command: Command) -> Failure | None:
         """Return the error for a command that a limit refuses, and count it; else None."""
@@ -83,16 +83,12 @@ class PrefixQuotas:
             f"objects below it, or raise the limit: trine quota set {_quoted(prefix)} SIZE",
         )
 
-    def _full_above(self, key: bytes) -> Account | None:
-        guards = self._counts.accounts.cell_of(key).guards
-        return next(filter(self._full.__contains__, guards), None)
-
     # What the node tells.
 
     def on_freed(self) -> None:
         """Note that a compaction or a lease's end lowered `resident_bytes`: that hides growth."""
-        if self._room_bytes < UNLIMITED_BYTES:
-            self._stale_from_bytes = self.judges_from_bytes = 0
+        if any(self.limits):
+            self.judges_from_bytes = 0
 
     def on_settings(self) -> None:
         """Take over the limits of the table `settings`, which may have changed."""
@@ -108,7 +104,7 @@ class PrefixQuotas:
         known = (self._recount or self._counts).accounts.prefixes
         self._lacks_accounts = not limits.by_prefix.keys() <= known.keys()
         self._measure_all()
-        self._stale_from_bytes = self.judges_from_bytes = self.due_at = 0
+        self.judges_from_bytes = self.due_at = 0
 
     def on_installed(self, state: State) -> None:
         """Count a snapshot's state instead."""
@@ -119,8 +115,8 @@ class PrefixQuotas:
         self._follow()
 
     def tick(self) -> None:
-        """Learn of room that deletions have made: `_measure` only ever lowers the bound."""
-        if self._room_bytes < UNLIMITED_BYTES and self._measured_at != self._state.change_count:
+        """Learn of room that deletions have made: `_follow` only ever lowers the bound."""
+        if any(self.limits) and self._measured_at != self._state.change_count:
             self._measure_all()
 
     # Counting.
@@ -178,34 +174,18 @@ class PrefixQuotas:
     def _follow(self) -> None:
         """Do a slice of the counts in use, and say when they need the next one."""
         counts = self._counts
-        self._measure(counts.step())
+        self._room_bytes = min(self._room_bytes, counts.step())
         self.due_at = 0 if self._recount or self._lacks_accounts else counts.due_at
-        if self._room_bytes >= UNLIMITED_BYTES:
-            self._stale_from_bytes = UNLIMITED_BYTES
-        elif counts.is_current:
-            self._stale_from_bytes = self._state.resident_bytes + self._room_bytes
-        else:
-            self._stale_from_bytes = 0
-        self.judges_from_bytes = 0 if self._full else self._stale_from_bytes
+        # Live bytes grow no faster than the whole account, unless something is freed.
+        is_known = counts.is_current or not any(self.limits)
+        self.judges_from_bytes = self._state.resident_bytes + self._room_bytes if is_known else 0
 
     def _measure_all(self) -> None:
         each_resource = self.limits.each_resource
         # A resource without keys has no account yet.
-        self._room_bytes = UNLIMITED_BYTES if each_resource is None else each_resource.size_bytes
+        new_bytes = UNLIMITED_BYTES if each_resource is None else each_resource.size_bytes
+        self._room_bytes = min([new_bytes, *map(_room_bytes, self._counts.accounts.all())])
         self._measured_at = self._state.change_count
-        self._full.clear()
-        self._measure(self._counts.accounts.all())
-
-    def _measure(self, accounts: Iterable[Account]) -> None:
-        for account in accounts:
-            if account.limit is None:
-                continue
-            if (room_bytes := account.limit_bytes - account.live_bytes) <= 0:
-                self._full.add(account)
-                continue
-            self._full.discard(account)
-            if room_bytes < self._room_bytes:
-                self._room_bytes = room_bytes
 
     def _is_table_outdated(self) -> bool:
         """Whether resources found no room in the table, from which others may have gone."""

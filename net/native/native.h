@@ -28,6 +28,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(usual_puts, 1)    \
   X(applied_puts, 2)  \
   X(rows_of, 3)       \
+  X(count_puts, 4)    \
   X(prefetch, 2)      \
   X(new, 2)
 
@@ -80,9 +81,11 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
 
 #define NUMBERS(X)                             \
   X("core.model.codec", PACK_VERSION)          \
+  X("core.model.limits", KEY_COST_BYTES)       \
   X("core.model.limits", PACK_BYTES_MAX)       \
   X("core.model.limits", PACK_COMMANDS_MAX)    \
   X("core.model.limits", VERSION_COST_BYTES)   \
+  X("core.quotas.limits", UNLIMITED_BYTES)     \
   X("net.etcd.services", RAFT_ENVELOPE_BYTES)  \
   X("net.http2.inbound", WINDOW_LOW_BYTES)     \
   X("net.http2.limits", MESSAGE_WORK)          \
@@ -98,7 +101,8 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(form) X(handled) X(has_sent) X(head) X(id) X(inputs) X(messages_in) X(messages_out)          \
   X(method) X(metrics) X(ms) X(now) X(now_ms) X(over) X(passes_requests_on) X(pending_bytes)     \
   X(receiving) X(_request) X(send_credit) X(sending) X(sent) X(state) X(stream) X(streams)       \
-  X(streams_opened) X(token) X(took_ms) X(window) X(credentials) X(user_of) X(users)
+  X(streams_opened) X(token) X(took_ms) X(window) X(credentials) X(user_of) X(users)           \
+  X(accounts) X(replaced) X(revisions) X(room_bytes) X(sizes) X(sums)
 
 #define AS_FUNCTION(name, count) PyObject *native_##name(PyObject *const *args);
 #define AS_OBJECT(module, name, ...) PyObject *name;

@@ -33,6 +33,7 @@ HOMES: Final = {
     "usual_puts": "core.apply.usual_puts",
     "applied_puts": "core.apply.usual_puts",
     "rows_of": "net.event_loop.rows",
+    "count_puts": "core.quotas.usual_counts",
     "prefetch": "core.model.prefetch",
     "new": "core.model.tuples",
 }

@@ -1,6 +1,7 @@
 """Makes each allocation of each native function fail in turn, with CPython's `_testcapi`."""
 
 import _testcapi
+from array import array
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
@@ -13,6 +14,8 @@ from core.model.answers import Done, PutAnswer
 from core.model.codec import ProposalId, Proposed, encode, encode_pack
 from core.model.operations import AuthenticatedCommand, Compare, Put, Range, Txn
 from core.mvcc.loading import versions_of
+from core.quotas.accounts import Accounts, Cell
+from core.quotas.limits import Limits
 from net.native import twins
 from net.pb import rpc_pb2 as pb
 from tests.support import http2_client as h2
@@ -82,9 +85,17 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "usual_puts": lambda: (proposed,),
         "applied_puts": lambda: ([(b"key", b"value", 0, LARGE)], versions[:1]),
         "rows_of": lambda: ([Applied(Done(1), tuple(versions))], {b"key": versions}, proposed),
+        "count_puts": lambda: (versions * 2, array("q", (0, 7) * 99), 0, _cells(versions)),
         "prefetch": lambda: ([versions, None, (versions,), []], 3),
         "new": lambda: (PutAnswer, (LARGE, None)),
     }
+
+
+def _cells(versions) -> dict[bytes | None, Cell]:
+    accounts = Accounts(Limits({}, None))
+    for version in versions:
+        accounts.cell_of(version.key)
+    return accounts.by_directory
 
 
 def fail_each_allocation() -> dict[str, int]:

@@ -2,6 +2,7 @@
 
 import shutil
 import sys
+from array import array
 
 import pytest
 from hypothesis import given, strategies as st
@@ -10,7 +11,10 @@ from core.events.effects import Propose
 from core.model.codec import Proposed, encode, encode_pack
 from core.model.limits import PACK_BYTES_MAX, PACK_COMMANDS_MAX
 from core.model.operations import Compare, Noop, Put, Range, Txn
+from core.model.records import put_version, tombstone
 from core.mvcc import writes
+from core.quotas.accounts import Accounts
+from core.quotas.limits import Limit, Limits
 from net.native import twins
 from net.native.sources import FOLDER, source_hash
 from net.pb import rpc_pb2 as pb
@@ -158,3 +162,25 @@ def test_the_fuzzer_finds_a_planted_bug(tmp_path, file, right, wrong, found) -> 
     done = sanitized(["--seeds", "8"], planted, capture_output=True, text=True)
     assert done.returncode == 1
     assert found in done.stdout + done.stderr
+
+
+_COUNTED_KEYS = (b"k", b"/k", b"//k", b"/a/pods/k", b"/a/b/k", b"/unknown/k")
+
+
+@given(st.lists(st.tuples(st.sampled_from(_COUNTED_KEYS), st.integers(-2, 900)), max_size=12))
+def test_puts_are_counted_alike(drawn) -> None:
+    def entry(mod: int, key: bytes, size: int) -> object:
+        put = put_version(key, bytes(abs(size)), mod, 1, 1, 0, mod)
+        return {-2: tombstone(key, mod=mod, number=mod), -1: (put, put)}.get(size, put)
+
+    entries = [entry(mod, *each) for mod, each in enumerate(drawn, 1)]
+    superseded = array("q", (size % 2 * 700 for _, size in drawn))
+    found = []
+    for count_puts in twins.functions()["count_puts"]:
+        accounts = Accounts(Limits({b"/a/": Limit("2000", 2_000, True)}, None))
+        cells = [accounts.cell_of(key) for key in _COUNTED_KEYS[:-1]]
+        starts = range(len(entries) + 1)
+        ends = [count_puts(entries, superseded, each, accounts.by_directory) for each in starts]
+        counts = [(cell.count(), cell.replaced.revisions) for cell in cells]
+        found.append((ends, counts, [account.room_bytes for account in accounts.all()]))
+    assert found[0] == found[1]
