@@ -171,7 +171,8 @@ def _print(answer: Activity | str, order: str, write_out: str) -> None:
 
 def _document(activity: Activity, order: str) -> dict[str, object]:
     def with_rates(row: Row) -> dict[str, object]:
-        return row._asdict() | {
+        return {
+            **row._asdict(),
             "writes_per_s": round(activity.per_s(row.writes), 2),
             "bytes_per_s": round(activity.per_s(row.written_bytes)),
         }

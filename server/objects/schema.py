@@ -49,7 +49,8 @@ def message_named(name: str) -> Mapping[int, Field] | None:
 @cache
 def _lines() -> dict[str, str]:
     lines = files("server.objects").joinpath("fields.txt").read_text("ascii").splitlines()
-    return dict(line.partition(" ")[::2] for line in lines if not line.startswith("#"))
+    parts = (line.partition(" ") for line in lines if not line.startswith("#"))
+    return {name: fields for name, _, fields in parts}
 
 
 @cache
