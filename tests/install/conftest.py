@@ -1,6 +1,6 @@
-"""Builds wheels, package and image once, and makes a network for machines that install them.
+"""Builds what `.ci/package` makes once, and makes a network for machines that install it.
 
-With PACKAGE_OUT and PACKAGE_ROOT of an earlier `.ci/package image`, the tests use its results.
+With PACKAGE_OUT and PACKAGE_ROOT of an earlier build, the tests use its results.
 """
 
 import os
@@ -23,21 +23,38 @@ class Built(NamedTuple):
 
 
 @pytest.fixture(scope="session")
-def built(tmp_path_factory):
+def places(tmp_path_factory):
     if why_not := why_no_namespaces():
         pytest.skip(why_not)
     if not all(map(shutil.which, ("debootstrap", "umoci"))):
         pytest.skip("apt-get install debootstrap umoci")
     directory = tmp_path_factory.mktemp("built")
     given = {"PACKAGE_OUT": directory / "dist", "PACKAGE_ROOT": directory / "root", **os.environ}
-    made = Built(Path(given["PACKAGE_OUT"]).absolute(), Path(given["PACKAGE_ROOT"]).absolute())
-    if not (made.out / "trine-image.tar").exists():
-        subprocess.run([CHECKOUT / ".ci/package", "image"], env=given, check=True)
-    return made
+    return Built(Path(given["PACKAGE_OUT"]).absolute(), Path(given["PACKAGE_ROOT"]).absolute())
+
+
+def build(places, kind, result):
+    if not (places.out / result).exists():
+        given = {**os.environ, "PACKAGE_OUT": places.out, "PACKAGE_ROOT": places.clean_root}
+        subprocess.run([CHECKOUT / ".ci/package", kind], env=given, check=True)
+    return places.out / result
+
+
+@pytest.fixture(scope="session")
+def built(places):
+    build(places, "image", "trine-image.tar")
+    return places
+
+
+@pytest.fixture(scope="session")
+def archive(places):
+    if shutil.which("micromamba") is None:
+        pytest.skip("the archive's Python is fetched by micromamba")
+    return build(places, "archive", f"trine-linux-{os.uname().machine}.tar.gz")
 
 
 @pytest.fixture
-def network(built):
+def network(places):
     registry = Registry(token_hex(3))
     try:
         yield Namespaces(registry, 3)

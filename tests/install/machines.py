@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.support.sources import CHECKOUT
 
-ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin", "HOME": "/root"}
+ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root"}
 OWN_PROCESSES = ("unshare", "--mount", "--pid", "--fork", "--kill-child")
 COMMAND_S_MAX = 900
 _BOOT = """
