@@ -15,11 +15,11 @@ pytestmark = pytest.mark.full
 def test_an_older_member_enforces_no_limit_and_keeps_the_same_data(
     etcdctl: Path, tmp_path: Path
 ) -> None:
-    own_flags = (["--quota-auto-compaction"], [])
-    cluster = Cluster.of(tmp_path, etcdctl, 2, "--quota-backend-bytes=1000000", own_flags=own_flags)
-    new, old = cluster.members
+    own_flags = (["--quota-auto-compaction"], [], [])
+    cluster = Cluster.of(tmp_path, etcdctl, 3, "--quota-backend-bytes=1000000", own_flags=own_flags)
+    new, old, other = cluster.members
     try:
-        old.checkout = lay_out(tmp_path / "previous", PREVIOUS)
+        old.checkout = other.checkout = lay_out(tmp_path / "previous", PREVIOUS)
     except AbsentError as error:
         pytest.skip(str(error))
     with running(cluster):
