@@ -166,14 +166,17 @@ class Cutter:
         After a 0 the segment has whole revisions, and may be cut.
         """
         changes = self._cursor.peek()
-        if self.is_full:
-            del changes[bisect_right(changes, self._cursor.revision, key=_mod) :]
-        elif _size_bytes(changes) > SEGMENT_BYTES - self._size_bytes:
-            sizes = list(accumulate(_size_bytes((each,)) for each in changes))
-            del changes[bisect_left(sizes, SEGMENT_BYTES - self._size_bytes) + 1 :]
+        room = SEGMENT_BYTES - self._size_bytes
+        if (size := _size_bytes(changes)) > room:
+            if self.is_full:
+                del changes[bisect_right(changes, self._cursor.revision, key=_mod) :]
+            else:
+                sizes = list(accumulate(_size_bytes((each,)) for each in changes))
+                del changes[bisect_left(sizes, room) + 1 :]
+            size = _size_bytes(changes)
         if changes:
             self._changes += self._cursor.advance(changes)
-            self._size_bytes += _size_bytes(changes)
+            self._size_bytes += size
         return len(changes)
 
     def cut(self, now_ms: int) -> Content:

@@ -4,7 +4,7 @@ Rule: a file counts as stored once it was read back, and a file is deleted only 
 its segments or no restore needs it. Each step may be repeated, or end late, beside another writer.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -58,7 +58,7 @@ class Storage:
     def store(self, file: ChangesFile, content: bytes) -> None:
         """Write a file, and read it back."""
         self._folder.write(file.name, content)
-        if b"".join(self._folder.read(file.name)) != content:
+        if not _is_same(self._folder.read(file.name), content):
             with suppress(BackupError, OSError):  # Readers pass over a damaged file.
                 self._folder.delete(file.name)
             raise BackupError(f"{FOLDER}/{file.name} came back changed: check that storage")
@@ -84,6 +84,16 @@ def open_storage(location: Location) -> Storage:
     """Return the archive beside the backups of a location. Raises BackupError and OSError."""
     folder = evolve(location, path=f"{location.path.rstrip('/')}/{FOLDER}")
     return Storage(open_destination(location), open_destination(folder))
+
+
+def _is_same(pieces: Iterable[bytes], content: bytes) -> bool:
+    """Whether pieces make up these bytes. Joining them would copy all once more."""
+    at = 0
+    for piece in pieces:
+        if not content.startswith(piece, at):
+            return False
+        at += len(piece)
+    return at == len(content)
 
 
 def _files(destination: Destination) -> list[tuple[str, int]]:

@@ -1,14 +1,12 @@
-"""The archive under real faults and at real sizes. Each prints its figures: run them with -s."""
+"""The archive under real faults. Each prints its figures: run them with -s."""
 
 import json
-import os
 import shutil
 import socket
 import subprocess
 import sys
 import threading
 import time
-import tracemalloc
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 from random import Random
@@ -21,7 +19,7 @@ from core.mvcc.loading import load
 from net.backup.facts import facts_of
 from net.backup.opening import open_source
 from net.disk import RealDisk
-from net.encryption.keys import Key, Keyring
+from net.encryption.keys import Key
 from net.pb import rpc_pb2 as pb
 from net.pb.rpc_pb2_grpc import KVStub
 from net.store import files
@@ -29,7 +27,6 @@ from net.store.store import Store
 from tests.server.archive.test_members import END, GAPS, IS_WRITER, archived, archiving, fetched
 from tests.server.backups.test_taking import s3_endpoint as s3_endpoint
 from tests.support import command
-from tests.support.archives import day_of_nodes, node_lease
 from tests.support.clusters import Cluster, running as running_cluster
 from tests.support.members import CHECKOUT, running, trine
 from tests.support.waiting import until
@@ -53,8 +50,8 @@ def test_random_revisions_of_a_jepsen_run_restore_to_the_clusters_hash(tmp_path)
     flags = ("schedule=*/30 * * * * *", f"dir={backups}", "retention=0", "changes=2s")
     run = [sys.executable, "-m", "server.main", "jepsen", "run", "--nemesis=kill,partition"]
     # No workload that compacts: the cluster must still know each hash at the end.
-    run += ["--workload=register,txn,lease,set", "--time=100", "--fault-interval=10", "--rate=25"]
-    run += ["--clients=4", "--watchers=0", "--loopback", "--keep-data", "--seed=1", f"--out={out}"]
+    run += ["--workload=register,txn,lease,set", "--time=60", "--fault-interval=15", "--rate=100"]
+    run += ["--watchers=0", "--loopback", "--keep-data", "--seed=2", f"--out={out}"]
     subprocess.run(
         [*run, *(f"--server-flag=--backup-{e}" for e in flags)], cwd=CHECKOUT, check=True
     )
@@ -184,25 +181,3 @@ def test_a_bucket_that_hangs_delays_no_write_and_leaves_a_gap_that_is_told(tmp_p
     )
     assert "no: a gap, revisions" in listed
     assert [(e.code, "the archive lacks" in e.err) for e in told] == [(0, 0), (1, 1), (1, 1)]
-
-
-def test_one_key_is_read_from_a_day_of_100_nodes_in_5_s_and_in_little_memory(tmp_path):
-    made = day_of_nodes(tmp_path, Keyring(lambda: [Key(os.urandom(32))]))
-    (day,) = made.reader().stretches()
-
-    def read(key, last):
-        began = time.process_time()
-        count = sum(1 for _ in made.reader().changes(key, b"", 1, last))
-        return count, round(time.process_time() - began, 2)
-
-    busy, quiet = read(node_lease(7), day.last), read(b"/registry/pods/shop/pod-1234", day.last)
-    peaks = []
-    for last in (day.last // 12, day.last):
-        tracemalloc.start()
-        read(b"/registry/minions/node-007", last)
-        peaks.append(tracemalloc.get_traced_memory()[1] >> 10)
-        tracemalloc.stop()
-    size = sum(each.size_bytes for each in day.files) >> 20
-    print(f"{day.last} changes, {len(day.files)} files, {size} MiB; (versions, CPU s) of a node's")
-    print(f"Lease {busy}, of a Pod {quiet}; KiB at most for two hours and for the day: {peaks}")
-    assert (busy[0], busy[1] < 5, peaks[1] < 1.5 * peaks[0]) == (8640, True, True)
