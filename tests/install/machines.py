@@ -64,9 +64,9 @@ def process_one(unshare):
     return int(subprocess.check_output(["ps", "-o", "pid=", "--ppid", str(unshare.pid)]))
 
 
-def blocks(heading):
-    """Return the blocks of commands below a heading of docs/INSTALL.md."""
-    page = (CHECKOUT / "docs/INSTALL.md").read_text()
+def blocks(heading, document="INSTALL"):
+    """Return the blocks of commands below a heading of a document."""
+    page = (CHECKOUT / f"docs/{document}.md").read_text()
     section = page.partition(f"# {heading}\n")[2].partition("\n##")[0]
     return re.findall(r"```bash\n(.*?)```", section, re.DOTALL)
 

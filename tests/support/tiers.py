@@ -34,6 +34,7 @@ The operators' cases take the whole machine, so files without time limits run be
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--full", action="store_true", help="run all tests of CI, not only the quick")
     parser.addoption("--slow", action="store_true", help="run the minutes-long tests too")
+    parser.addoption("--guest", action="store_true", help="run the release check, in qemu")
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
