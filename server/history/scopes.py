@@ -54,9 +54,7 @@ class Scope:
         prefixes = tuple(map(layout.prefix_of, sorted(FLEETING)))
         if self.keys.key.startswith(prefixes) or not self.keys.range_end:
             return self
-        keys = self.keys._replace(
-            is_wanted=lambda key: not key.startswith(prefixes) and is_wanted(key)
-        )
+        keys = Keys(*self.keys[:2], lambda key: not key.startswith(prefixes) and is_wanted(key))
         return evolve(self, keys=keys)
 
 

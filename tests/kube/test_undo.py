@@ -7,6 +7,7 @@ import subprocess
 import time
 from base64 import b64encode
 from contextlib import ExitStack, closing
+from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 
@@ -80,7 +81,8 @@ def world(binaries, etcdctl, tmp_path_factory):
         "resources": [{"resources": ["secrets"], "providers": [provider]}],
     }))  # fmt: skip
     archive = f"--backup-dir={backups}", "--backup-schedule=@yearly", "--backup-changes=2s"
-    cluster = Cluster.of(directory, etcdctl, 3, *archive)
+    patient = "--election-timeout=5000"  # The machine may be busy.
+    cluster = Cluster.of(directory, etcdctl, 3, *archive, patient)
     urls = ",".join(member.url for member in cluster.members)
     server = ApiServer(binaries[0], directory / "api", urls, f"--encryption-provider-config={keys}")
     kubectl = Kubectl(binaries[1], server, directory)
@@ -232,6 +234,14 @@ def test_it_comes_back_after_a_compaction_and_a_restart_of_all_members(world):
     require_back(world, "archived", before)
 
 
+def is_created(connection, path, body):
+    """A write may time out on a busy machine, and have been applied or not."""
+    connection.request("POST", path, json.dumps(body), HEADERS)
+    answer = connection.getresponse()
+    answer.read()
+    return answer.status in (HTTPStatus.CREATED, HTTPStatus.CONFLICT)
+
+
 @pytest.mark.slow
 def test_a_definition_comes_back_with_a_thousand_objects(world):
     path = "/apis/example.com/v1/namespaces/default/gadgets"
@@ -241,10 +251,8 @@ def test_a_definition_comes_back_with_a_thousand_objects(world):
         for number in range(1000):
             body = {"apiVersion": "example.com/v1", "kind": "Gadget", "spec": {"number": number}}
             body["metadata"] = {"name": f"g{number}"}
-            connection.request("POST", path, json.dumps(body), HEADERS)
-            answer = connection.getresponse()
-            gadget = json.load(answer)
-            assert answer.status == HTTPStatus.CREATED
+            assert wait_for(partial(is_created, connection, path, body), PATIENCE_S)
+    gadget = json.loads(world.server.get(f"{path}/g0"))
     maps = "/api/v1/namespaces/default/configmaps"
     world.create(maps, owned_by(gadget, "of-gadget", "v1", "ConfigMap"))
 

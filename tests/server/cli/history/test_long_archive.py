@@ -1,6 +1,5 @@
 """`trine history` on a day's archive of 100 nodes. With -s it prints CPU time and memory."""
 
-import os
 import subprocess
 import sys
 
@@ -14,11 +13,15 @@ pytestmark = pytest.mark.slow
 
 # The member is restored from the archive's last backup, which gives it another id.
 OF_ANY_CLUSTER = """
+import re, time
 from server import main
 from server.cli.history import session
 of_one = session.open_archive
 session.open_archive = lambda flags, _cluster, _lineage, on_file: of_one(flags, 0, None, on_file)
-main.main()
+try:
+    main.main()
+finally:
+    print(time.process_time(), re.search(r"VmHWM:\\s*(\\d+)", open("/proc/self/status").read())[1])
 """
 OBJECTS = ("leases/kube-node-lease/node-007", "nodes/node-007", "pods/shop/pod-7")
 
@@ -34,11 +37,10 @@ def costs(directory, hours):
         for name in OBJECTS:
             words = "history", name, f"--backup-dir={backup.parent}", "--command-timeout=60s"
             line = [sys.executable, "-c", OF_ANY_CLUSTER, *words, f"--endpoints={member.endpoint}"]
-            with subprocess.Popen(line, cwd=CHECKOUT, stdout=subprocess.PIPE) as process:
-                printed = process.stdout.read()
-                _, status, used = os.wait4(process.pid, 0)
-            assert (status, f"UTC  changed  {name}".encode() in printed) == (0, True)
-            found.append((used.ru_utime + used.ru_stime, used.ru_maxrss >> 10))
+            printed = subprocess.check_output(line, cwd=CHECKOUT, text=True)
+            assert f"UTC  changed  {name}" in printed
+            cpu_s, kib = printed.split()[-2:]
+            found.append((float(cpu_s), int(kib) >> 10))
             print(f"\n{hours} h, {name}: {found[-1][0]:.1f} s of CPU, {found[-1][1]} MiB")
     return found
 
