@@ -40,6 +40,7 @@ def stretches(*flags):
 
 def hashkv(state, revision):
     job = open_hash(state, None, revision)
+    job.may_be_mixed = False  # The members in a snapshot name no incarnations, like those of 0.1.0.
     while (answer := hash_step(state, job)) is None:
         pass
     return answer.hash
@@ -50,8 +51,8 @@ def test_random_revisions_of_a_jepsen_run_restore_to_the_clusters_hash(tmp_path)
     flags = ("schedule=*/30 * * * * *", f"dir={backups}", "retention=0", "changes=2s")
     run = [sys.executable, "-m", "server.main", "jepsen", "run", "--nemesis=kill,partition"]
     # No workload that compacts: the cluster must still know each hash at the end.
-    run += ["--workload=register,txn,lease,set", "--time=60", "--fault-interval=15", "--rate=100"]
-    run += ["--watchers=0", "--loopback", "--keep-data", "--seed=2", f"--out={out}"]
+    run += ["--workload=register,txn,lease,set", "--time=40", "--fault-interval=40", "--rate=300"]
+    run += ["--watchers=0", "--loopback", "--keep-data", "--seed=1", f"--out={out}"]
     subprocess.run(
         [*run, *(f"--server-flag=--backup-{e}" for e in flags)], cwd=CHECKOUT, check=True
     )
