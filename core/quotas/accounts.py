@@ -151,7 +151,7 @@ class Accounts:
         self.resources: dict[bytes, Account] = {}
         self.others = Account(b"", None)
         """The resources for which the table had no room."""
-        self.cells: dict[tuple[Account, Account | None, int], Cell] = {}
+        self.cells: dict[tuple[Account, Account | None, tuple[Account, ...]], Cell] = {}
         self.by_directory: dict[bytes | None, Cell] = {}
         """A cache for `cell_of`: by `directory_of`."""
         self._rows_left = {True: RESOURCES_MAX, False: OTHER_PREFIXES_MAX}
@@ -205,10 +205,8 @@ class Accounts:
         own = self.of_resource(resource)
         heads = (key[:length] for length in self._lengths if length <= len(key))
         above = [self.prefixes[head] for head in heads if head in self.prefixes]
-        # Only a limit that names a vital resource itself may refuse it.
-        named = resource.prefix if resource.is_vital else b""
-        guards = [each for each in above if each.prefix.startswith(named)]
-        place = own, above[0] if above else None, len(guards)
+        guards = [each for each in above if not resource.is_spared_by(each.prefix)]
+        place = own, above[0] if above else None, tuple(guards)
         if (cell := self.cells.get(place)) is None:
             guards = sorted((own, *guards), key=lambda each: -len(each.prefix))
             cell = self.cells[place] = Cell((own, *above), tuple(guards))

@@ -41,6 +41,11 @@ _STORED_AS = {
 }
 _BELOW_SERVICES = {b"specs": "services", b"endpoints": "endpoints"}
 _VITAL = frozenset(("leases", "masterleases", "namespaces", "nodes", "peerserverleases"))
+_VITAL_DIRECTORIES = frozenset(
+    each for each in _BUILT_IN if _STORED_AS.get(each, each.decode()) in _VITAL
+)
+_REGISTRY = b"registry"
+"""The usual last segment of an `--etcd-prefix`."""
 _LABEL_BYTES = b"abcdefghijklmnopqrstuvwxyz0123456789-"
 
 
@@ -58,6 +63,19 @@ class Resource(NamedTuple):
         """Whether a control plane stops without new objects of it."""
         return self.name in _VITAL
 
+    def is_spared_by(self, limited: bytes) -> bool:
+        """Whether a limit on this prefix of its keys admits them all.
+
+        Only a limit that names a vital resource itself may refuse it.
+        """
+        if len(limited) >= len(self.prefix):
+            return False
+        # `/tenants/acme.com/leases/` reads as a custom resource, but may be a tenant's leases.
+        may_be_tenant = len(limited) > len(self.root) > 0 and not self.root.endswith(b"/registry/")
+        return self.is_vital or (
+            may_be_tenant and self.prefix.split(b"/")[-2] in _VITAL_DIRECTORIES
+        )
+
 
 def resource_of(key: bytes) -> Resource:
     """Return the resource of a key. That of its prefix is the same."""
@@ -70,10 +88,10 @@ def resource_of(key: bytes) -> Resource:
             return _resource(path, at, 1, _STORED_AS.get(first, first.decode()))
         if first == b"services" and second in _BELOW_SERVICES:
             return _resource(path, at, 2, _BELOW_SERVICES[second])
-        if _is_group(first) and _is_label(second):
+        if _is_custom(path[at - 1], first, second):
             return _resource(path, at, 2, f"{second.decode()}.{first.decode()}")
     for at in places:
-        if path[at - 1] == b"registry" and _is_label(path[at]):
+        if path[at - 1] == _REGISTRY and _is_label(path[at]):
             return _resource(path, at, 1, path[at].decode())
     return Resource(prefix_of(key))
 
@@ -82,9 +100,12 @@ def _resource(path: list[bytes], at: int, length: int, name: str) -> Resource:
     return Resource(b"/".join(path[: at + length]) + b"/", b"/".join(path[:at]) + b"/", name)
 
 
-def _is_group(segment: bytes) -> bool:
-    """Whether a segment can be the API group of a custom resource, which must have a dot."""
-    return b"." in segment and _is_label(segment.replace(b".", b"")) and not segment[-1:].isdigit()
+def _is_custom(above: bytes, group: bytes, plural: bytes) -> bool:
+    """Whether two segments name a custom resource. Its API group must have a dot."""
+    if not (b"." in group and _is_label(group.replace(b".", b"")) and _is_label(plural)):
+        return False
+    # Elsewhere these are rather an address, or the end of `/clusters/example.com/registry`.
+    return above == _REGISTRY or not (group[-1:].isdigit() or plural == _REGISTRY)
 
 
 def _is_label(segment: bytes) -> bool:

@@ -102,6 +102,26 @@ def test_a_limit_on_one_resource_replaces_that_of_each(full) -> None:
     assert verdict(full, Put(WIDGETS + b"b")) is None
 
 
+@pytest.mark.parametrize("root", ["/tenants/acme.com/", "/tenants/acme.com/registry/"])
+def test_a_tenant_with_a_dot_in_its_name_is_not_starved(root) -> None:
+    node, below = member(**{"": "40%", root: "1"}), root.encode()
+    apply(node, Put(below + b"pods/x/1"))
+    vital = [b"leases/x/1", b"minions/1", b"namespaces/1", b"masterleases/1"]
+    assert [verdict(node, Put(below + each)) for each in vital] == [None] * 4
+    assert verdict(node, Put(below + b"pods/x/2")).text.startswith(f"trine: {root} has reached")
+
+
+@pytest.mark.parametrize(
+    ("prefix", "group"),
+    [("/registry/a.io/", "/registry/a.io/"), ("/t/", "/t/a.io/"), ("/t/a.io/leases/", "/t/a.io/")],
+)
+def test_a_custom_resource_that_is_named_leases_is_limited(prefix, group) -> None:
+    node = member(**{prefix: "1"})
+    apply(node, Put(group.encode() + b"leases/1"))
+    refused = verdict(node, Put(group.encode() + b"leases/2"))
+    assert refused.text.startswith(f"trine: {prefix} has reached")
+
+
 def test_a_tenant_at_its_limit_still_gets_leases_nodes_and_namespaces() -> None:
     node = member(**{"": "1", "/a/": "1"})
     vital = [b"/a/leases/x/", b"/a/minions/", b"/a/namespaces/", b"/a/masterleases/"]

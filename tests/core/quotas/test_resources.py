@@ -12,6 +12,7 @@ ROOTS = (
     "/clusters/a/",
     "/registry/a/",
     "/a/b/registry/",
+    "/clusters/prod.example.com/registry/",
 )
 
 
@@ -40,6 +41,15 @@ def test_a_key_of_kubernetes_has_its_resource(root, directory, rest, name) -> No
 def test_a_resource_of_a_later_kubernetes_is_known_below_registry() -> None:
     found = resource_of(b"/registry/workloads/shop/w1")
     assert found == Resource(b"/registry/workloads/", b"/registry/", "workloads")
+
+
+@pytest.mark.parametrize(
+    ("directory", "name"),
+    [(b"example.v2/widgets/", "widgets.example.v2"), (b"a.io/registry/", "registry.a.io")],
+)
+def test_below_registry_every_group_and_plural_is_known(directory, name) -> None:
+    found = resource_of(b"/registry/" + directory + b"secrets/w1")
+    assert found == Resource(b"/registry/" + directory, b"/registry/", name)
 
 
 @pytest.mark.parametrize(
