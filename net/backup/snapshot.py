@@ -19,7 +19,7 @@ from net.backup import etcd_snapshot
 from net.backup.dbctl import DbctlBackup
 from net.backup.etcd_source import DATABASE, EtcdFile
 from net.backup.opening import open_source, verified
-from net.backup.source import Source
+from net.backup.source import COUNTER_MAX, Source
 from net.disk import Disk, RealDisk
 from net.store import connection, files, meta, schema, seal
 from net.store.batch import ChangeRow, Identity, Meta, Note, signed
@@ -28,7 +28,6 @@ from net.store.errors import StoreError, disk_errors
 from net.store.installing import install as install
 
 BUMP_REVISION = 1_000_000_000
-_REVISION_MAX = (1 << 63) - 1
 _INSERT_CHANGE = "INSERT INTO change VALUES(?,?,?,?,?,?,?,?,?,?)"
 
 
@@ -106,9 +105,9 @@ def restore(
     `source` is anything that `open_source` takes. Applied index and term stay the source's: a new
     journal starts after them. `founders` are the members of the new cluster
     (`net.event_loop.founding.to_pack`); without them the first start takes them from its flags.
-    `raised` maps the source's revision to the new one, in place of `bump_revision`; members for
-    which it gives different revisions have different lineages, and so do not form a cluster.
-    `seen` gets each chunk of rows.
+    `raised` maps the source's revision to the new one, in place of `bump_revision`. Members that
+    begin at different revisions, or with different history, have different lineages, and so do not
+    form a cluster. `seen` gets each chunk of rows.
     Raises StoreError for a directory that is not empty, a source that is not whole, or a bumped
     revision without `mark_compacted`, since clients would see revisions without changes.
     """
@@ -125,8 +124,10 @@ def restore(
         def facts() -> Meta:
             made = meta_of(opened, identity, founders)
             bump = bump_revision if raised is None else raised(made.revision) - made.revision
-            if bump != bump_revision:
-                lineage = _lineage(opened.digest + b"%d" % bump, identity.cluster_id)
+            # Release 0.1.1 knows the file alone: by default its members still fit the others.
+            if bump != BUMP_REVISION:
+                start = b"%d %d" % (bump, mark_compacted)
+                lineage = _lineage(opened.digest + start, identity.cluster_id)
                 made = attrs.evolve(made, notes={**made.notes, **lineage})
             return _bumped(made, bump, mark_compacted)
 
@@ -247,8 +248,11 @@ def _lineage(digest: bytes, cluster_id: int) -> dict[str, Note]:
 
 def _bumped(facts: Meta, bump: int, mark_compacted: bool) -> Meta:
     revision = facts.revision + bump
-    if revision > _REVISION_MAX:
-        raise StoreError(f"revision {facts.revision} cannot be raised by {bump}")
+    if bump and revision > COUNTER_MAX:
+        raise StoreError(
+            f"revision {facts.revision} cannot be raised by {bump}: stay below {COUNTER_MAX}, or "
+            "that would leave no revisions for writes"
+        )
     compact_revision = revision if mark_compacted else facts.compact_revision
     notes = {**facts.notes, meta.RAISED_NOTE: revision} if bump else facts.notes
     return attrs.evolve(facts, revision=revision, compact_revision=compact_revision, notes=notes)

@@ -78,7 +78,8 @@ REFUSALS = {
     ),
     Verdict.OTHER_LINEAGE: (
         Refusal.OTHER_LINEAGE,
-        "only one of the two data directories comes from the last restore of this cluster",
+        "only one of the two data directories comes from the last restore of this cluster, or they "
+        "were restored from different files or to different revisions",
     ),
     Verdict.OTHER_HISTORY: (
         Refusal.OTHER_LINEAGE,

@@ -93,6 +93,23 @@ def test_members_share_a_lineage_only_if_they_begin_at_one_revision(tmp_path: Pa
     assert lineage_of(tmp_path / "a") != lineage_of(tmp_path / "b")
 
 
+@pytest.mark.parametrize(
+    ("one", "other", "is_shared"),
+    [
+        ((), ("--bump-revision=1000000000",), True),
+        (("--raise-to=7",), ("--bump-revision=5",), True),
+        ((), ("--bump-revision=2000000000",), False),
+        ((), ("--bump-revision=0",), False),
+        (("--bump-revision=0",), ("--bump-revision=0", "--no-mark-compacted"), False),
+    ],
+)
+def test_the_lineage_follows_from_the_state_and_not_from_the_flags(
+    one, other, is_shared: bool, tmp_path: Path
+) -> None:
+    assert (of_two(tmp_path, "a", *one).code, of_two(tmp_path, "b", *other).code) == (0, 0)
+    assert (lineage_of(tmp_path / "a") == lineage_of(tmp_path / "b")) is is_shared
+
+
 def test_a_bump_that_goes_back_is_obeyed_with_a_caution(tmp_path: Path) -> None:
     restore(tmp_path, "d")
     told = restore(tmp_path, "d", "--bump-revision=5")
@@ -114,6 +131,8 @@ def test_a_note_that_cannot_be_read_or_written_is_named(tmp_path: Path) -> None:
     ("flags", "code", "sentence"),
     [
         (("--raise-to=2",), 1, "--raise-to 2 is not above the data's revision, 2"),
+        ((f"--raise-to={2**63 - 1}",), 1, "would leave no revisions for writes"),
+        ((f"--bump-revision={2**63 - 9}",), 1, "would leave no revisions for writes"),
         (("--raise-to=soon",), 2, 'give "now", or a revision.'),
         (("--raise-to=-4",), 2, 'give "now", or a revision.'),
         (("--raise-to=now", "--bump-revision=1"), 2, "not both."),
