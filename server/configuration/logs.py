@@ -223,6 +223,18 @@ def open_outputs(settings: LogSettings) -> Outputs:
     return outputs
 
 
+def unwritable_files(settings: LogSettings) -> list[str]:
+    """Return the files that `open_outputs` could not open. Nothing is created."""
+    return [name for name in settings.outputs if name not in _STREAMS and not _is_writable(name)]
+
+
+def _is_writable(path: str) -> bool:
+    if os.path.exists(path):
+        return not os.path.isdir(path) and os.access(path, os.W_OK)
+    folder = os.path.dirname(os.path.realpath(path))
+    return os.path.isdir(folder) and os.access(folder, os.W_OK | os.X_OK)
+
+
 def open_log(settings: LogSettings, outputs: Outputs) -> Logger:
     """Return the logger of a member that writes to `outputs`."""
     sink = Sink(

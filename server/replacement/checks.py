@@ -18,6 +18,7 @@ from net.observe.telemetry import SILENT
 from net.transport.listen import ListenError, ListenUrl, listen
 from net.transport.tls import ServerTls, TlsConfigError
 from server.configuration.config import Config
+from server.configuration.logs import unwritable_files
 from server.configuration.memory import memory_limit, needed_bytes, size_text
 from server.configuration.preflight import address_of
 from server.replacement.account import Charge
@@ -153,8 +154,16 @@ def _tls_stays(old: Predecessor, new: Successor, _charge: Charge) -> Iterator[Fi
         return
     for url in moved:
         there = _listeners_at(url, config.listen_client)
-        if there and all(each.is_secure != _is_secure(url) for each in there):
+        if not there or any(each.is_secure == _is_secure(url) for each in there):
+            continue
+        if _is_secure(url) or url in old.reached_at:
             yield _differs(new, f"clients use {excerpt(url)}, and the new member has {there[0]}")
+        else:
+            # Unless it is told what to advertise, etcd names a plain URL even if it serves TLS.
+            yield Finding(
+                f"the source advertises {excerpt(url)}, and the new member has {there[0]}: if "
+                "clients use that URL, change its flags, or its clients"
+            )
     has_certificate = old.client is not None and old.client.cert_file is not None
     if has_certificate and config.client_tls and not config.client_tls.judges_clients:
         yield Finding(
@@ -180,12 +189,19 @@ def _certificates_work(old: Predecessor, new: Successor, _charge: Charge) -> Ite
             yield _differs(new, f"with the certificates that reach {url} now, {why}")
 
 
+def _log_can_be_written(_old: Predecessor, new: Successor, _charge: Charge) -> Iterator[Finding]:
+    if new.start is Start.NEXT:
+        for path in unwritable_files(new.config.logging):
+            yield Finding(f"--log-outputs: cannot write {path}", is_fault=True)
+
+
 _CHECKS: Final[Sequence[Callable[[Predecessor, Successor, Charge], Iterator[Finding]]]] = (
     _room,
     _addresses_stay,
     _addresses_are_free,
     _tls_stays,
     _certificates_work,
+    _log_can_be_written,
 )
 
 

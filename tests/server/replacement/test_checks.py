@@ -80,6 +80,29 @@ def test_the_loss_of_tls_is_a_fault_unless_another_command_starts_the_member() -
     assert told(SECURE, PLAIN, start=Start.LATER) == [f"{what} when you start it"]
 
 
+def test_a_plain_url_that_etcd_has_only_published_does_not_forbid_tls(tmp_path: Path) -> None:
+    """With a configuration file that advertises nothing, etcd publishes http://localhost:2379."""
+    pair = Authority(tmp_path).issue("member", "127.0.0.1")
+    files = f"--cert-file={pair.cert_file}", f"--key-file={pair.key_file}"
+    assert told("http://localhost:7", SECURE, *files, is_running=False) == [
+        f"the source advertises http://localhost:7, and the new member has {SECURE}: if clients "
+        "use that URL, change its flags, or its clients"
+    ]
+
+
+def test_a_log_file_that_would_end_the_start_is_a_fault(tmp_path: Path) -> None:
+    def tried(flag: str, start: Start = Start.NEXT) -> list[str]:
+        return told(PLAIN, PLAIN, flag, start=start)
+
+    assert tried(f"--log-outputs=stderr,/dev/null,{tmp_path}/new.log") == []
+    assert tried(f"--log-outputs={tmp_path}/no/log") == [
+        f"!--log-outputs: cannot write {tmp_path}/no/log"
+    ]
+    assert tried(f"--log-outputs={tmp_path}") == [f"!--log-outputs: cannot write {tmp_path}"]
+    assert tried(f"--log-outputs={tmp_path}", Start.LATER) == []
+    assert not list(tmp_path.iterdir())
+
+
 def test_the_clients_certificates_are_tried_on_the_new_member(tmp_path: Path) -> None:
     ours, other = Authority(tmp_path), Authority(tmp_path, "other")
     client = ours.issue("client", "c", common_name="apiserver")
