@@ -24,6 +24,7 @@ from net.pb import rpc_pb2 as pb
 from net.pb.rpc_pb2_grpc import KVStub
 from net.store import files
 from net.store.store import Store
+from sim.histories.history_file import read_history
 from tests.server.archive.test_members import END, GAPS, IS_WRITER, archived, archiving, fetched
 from tests.server.backups.test_taking import s3_endpoint as s3_endpoint
 from tests.support import command
@@ -51,11 +52,13 @@ def test_random_revisions_of_a_jepsen_run_restore_to_the_clusters_hash(tmp_path)
     flags = ("schedule=*/30 * * * * *", f"dir={backups}", "retention=0", "changes=2s")
     run = [sys.executable, "-m", "server.main", "jepsen", "run", "--nemesis=kill,partition"]
     # No workload that compacts: the cluster must still know each hash at the end.
-    run += ["--workload=register,txn,lease,set", "--time=40", "--fault-interval=40", "--rate=300"]
+    run += ["--workload=register,txn,lease,set", "--time=100", "--fault-interval=25", "--rate=300"]
     run += ["--watchers=0", "--loopback", "--keep-data", "--seed=1", f"--out={out}"]
     subprocess.run(
         [*run, *(f"--server-flag=--backup-{e}" for e in flags)], cwd=CHECKOUT, check=True
     )
+    faults = {each.kind for each in read_history(out / "history.jsonl").faults}
+    assert faults >= {"kill", "partition"}
     directory = str(out / "data" / "m1")
     (generation,) = files.generations(RealDisk(), directory)
     with closing(Store.open(RealDisk(), directory, generation=generation)) as store:
