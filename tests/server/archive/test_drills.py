@@ -57,7 +57,7 @@ def test_random_revisions_of_a_jepsen_run_restore_to_the_clusters_hash(tmp_path)
     subprocess.run(
         [*run, *(f"--server-flag=--backup-{e}" for e in flags)], cwd=CHECKOUT, check=True
     )
-    faults = {each.kind for each in read_history(out / "history.jsonl").faults}
+    faults = {each.what for each in read_history(out / "history.jsonl").faults}
     assert faults >= {"kill", "partition"}
     directory = str(out / "data" / "m1")
     (generation,) = files.generations(RealDisk(), directory)
