@@ -6,7 +6,6 @@ prefixes. An `Account` is a sum of cells. `core.quotas.counts` fills them.
 
 from array import array
 from bisect import bisect_right
-from collections.abc import Iterable
 from struct import Struct
 
 from core.quotas.limits import UNLIMITED_BYTES, Limit, Limits
@@ -94,9 +93,12 @@ class Account:
         self.room_bytes = self.limit_bytes - live_bytes
         self.limit = None if limit is None or limit.is_unlimited else limit
 
-    def count(self) -> Count:
-        """Return the sum of its cells."""
-        return total([self.earlier, *(cell.count() for cell in self.cells)])
+    def written(self) -> Count:
+        """Return only its writes and their bytes."""
+        writes, written_bytes = self.earlier.writes, self.earlier.written_bytes
+        for cell in self.cells:
+            writes, written_bytes = writes + cell.sums[2], written_bytes + cell.sums[3]
+        return Count(writes=writes, written_bytes=written_bytes)
 
 
 class Cell:
@@ -136,11 +138,6 @@ class Cell:
         old_versions = len(self.replaced) + len(self.buried)
         old_bytes = self.replaced.size_bytes() + self.buried.size_bytes()
         return Count(keys, live_bytes, old_versions, old_bytes, writes, written_bytes)
-
-
-def total(counts: Iterable[Count]) -> Count:
-    """Return the sum of counts."""
-    return Count(*map(sum, zip(*counts, strict=True)))
 
 
 class Accounts:

@@ -10,13 +10,15 @@ from collections.abc import Iterator
 from operator import attrgetter
 
 from core.model.errors import RESOURCE_EXHAUSTED, Failure
+from core.model.incremental import IncrementalJob, Steps
 from core.model.operations import Command, CompareResult, CompareTarget, Operation, Put, Txn
 from core.model.settings import NodeConfig
 from core.mvcc.state import State
 from core.quotas.accounts import Account, Accounts
 from core.quotas.counts import Counts
 from core.quotas.limits import UNLIMITED_BYTES, Limits, limits_in_force, size_text
-from core.quotas.report import Count, LimitUse, Report
+from core.quotas.report import Report
+from core.quotas.reporting import SLICE_ROWS, report_of
 
 GROWTH_BYTES_MAX = 1024
 """Kubernetes begins a deletion by adding a timestamp, finalizers and conditions to the object."""
@@ -147,29 +149,19 @@ class PrefixQuotas:
             self._measure_all()
             self._follow()
 
-    def report(self) -> Report:
-        """Return the counts and the use of each limit. Cost O(resources + limits), and a slice."""
-        self.work()
-        accounts = self._counts.accounts
-        resources = {prefix: each.count() for prefix, each in sorted(accounts.resources.items())}
-        limited = [
-            accounts.prefixes.get(each) or self._uncounted(each) for each in self.limits.by_prefix
-        ]
-        uses = [
-            LimitUse(
-                each.prefix, limit.size_bytes,
-                each.count() if each.resource is None else resources[each.prefix],
-                limit.size, each.resource is not None, limit.is_replicated, each.refused,
-            )
-            for each in (*limited, *accounts.resources.values())
-            if (limit := each.limit) is not None
-        ]  # fmt: skip
-        return Report(self.is_complete, resources, accounts.others.count(), sorted(uses))
+    @property
+    def is_report_short(self) -> bool:
+        """Whether `report` takes no longer than a slice or two."""
+        return len(self._counts.accounts.cells) + len(self.limits.by_prefix) < SLICE_ROWS
 
-    def _uncounted(self, prefix: bytes) -> Account:
-        account = Account(prefix, None)
-        account.set_limit(self.limits.by_prefix[prefix])
-        return account
+    def report(self) -> Report:
+        """Return the result of `reporting` at once. Cost O(resources + limits), and a slice."""
+        return IncrementalJob(self.reporting()).whole()
+
+    def reporting(self) -> Steps[Report]:
+        """Return the counts and the use of each limit; each is as it is at its turn."""
+        self.work()
+        return report_of(self._counts.accounts, self.limits, is_complete=self.is_complete)
 
     def _follow(self) -> None:
         """Do a slice of the counts in use, and say when they need the next one."""
@@ -202,9 +194,7 @@ class PrefixQuotas:
             if account.resource is not None and (account.live_bytes or not is_crowded):
                 accounts.of_resource(account.resource)
         for old, new in _pairs(before, accounts):
-            count = old.count()
-            new.earlier = Count(writes=count.writes, written_bytes=count.written_bytes)
-            new.refused = old.refused
+            new.earlier, new.refused = old.written(), old.refused
         self._lacks_accounts = False
         return Counts(self._state, accounts)
 

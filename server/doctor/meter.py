@@ -56,7 +56,7 @@ class Meter:
     async def _measure(self) -> Activity:
         everywhere = [await self.watchers(), *await self._ask_others()]
         told = [each for each in everywhere if each is not None]
-        now = self._readings.now()
+        now = await self._readings.now()
         before, used_bytes = self._readings.before(now), self._node.state.resident_bytes
         rows = await _rows(before, now, told)
         others = _row(now.report.others, before.report.others)

@@ -2,11 +2,15 @@
 
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from heapq import nlargest
 from itertools import pairwise
+from math import inf
 from typing import Final, NamedTuple
 
+import trio
+
+from core.model.incremental import IncrementalJob
 from core.node import Node
 from core.quotas.report import Count, LimitUse, Report
 
@@ -36,22 +40,45 @@ class Readings:
     def __init__(self, node: Node, now_s: Callable[[], float] = time.monotonic) -> None:
         self._node = node
         self._now_s = now_s
-        self._kept = deque([self.now()], maxlen=STEADY_S // READING_S + 2)
+        first = Reading(now_s(), node.state.revision, node.quotas.report())
+        self._kept = deque([first], maxlen=STEADY_S // READING_S + 2)
+        self._mark: tuple[int, int, int] | None = None
+        """`_present_mark` at the last reading, if its counts were complete."""
         self._due_s = now_s() + READING_S
 
-    def now(self) -> Reading:
-        """Return a new reading. Cost O(resources + limits)."""
-        return Reading(self._now_s(), self._node.state.revision, self._node.quotas.report())
+    @property
+    def last_report(self) -> Report:
+        """That of the last reading which was kept."""
+        return self._kept[-1].report
 
-    def tick(self) -> None:
-        """Keep a reading if one is due. Without writes that costs nothing."""
+    async def now(self) -> Reading:
+        """Return a new reading. Cost O(resources + limits), in slices."""
+        at_s, revision = self._now_s(), self._node.state.revision
+        return Reading(at_s, revision, (await sliced_report(self._node))[0])
+
+    def tick(self, start_soon: Callable[[Callable[[], Awaitable[None]]], object]) -> None:
+        """Start the task that keeps a reading, if one is due. Without writes none is needed."""
         now_s, last = self._now_s(), self._kept[-1]
         if now_s < self._due_s:
             return
-        began_s = time.thread_time()
-        is_same = last.revision == self._node.state.revision
-        self._kept.append(last._replace(at_s=now_s) if is_same else self.now())
-        self._due_s = now_s + max(READING_S, REST_FACTOR * (time.thread_time() - began_s))
+        if self._mark == self._present_mark():
+            self._kept.append(last._replace(at_s=now_s))
+            self._due_s = now_s + READING_S
+        else:
+            self._due_s = inf
+            start_soon(self._keep)
+
+    async def _keep(self) -> None:
+        at_s, revision, mark = self._now_s(), self._node.state.revision, self._present_mark()
+        report, took_s = await sliced_report(self._node)
+        self._kept.append(Reading(at_s, revision, report))
+        self._mark = mark if report.is_complete else None
+        self._due_s = at_s + max(READING_S, REST_FACTOR * took_s)
+
+    def _present_mark(self) -> tuple[int, int, int]:
+        """Return numbers of which one changes with any report."""
+        node = self._node
+        return node.state.revision, node.state.applied_index, node.quotas.refusals
 
     def before(self, now: Reading) -> Reading:
         """Return where the window of the rates begins: 5 to 10 s ago, or at the start."""
@@ -70,8 +97,17 @@ class Readings:
         )
 
 
+async def sliced_report(node: Node) -> tuple[Report, float]:
+    """Return a member's report, made between its requests, and the CPU seconds that this took."""
+    began_s, took_s = time.thread_time(), 0.0
+    job = IncrementalJob(node.quotas.reporting())
+    while not job.step():
+        took_s += time.thread_time() - began_s
+        await trio.lowlevel.checkpoint()
+        began_s = time.thread_time()
+    return job.result, took_s + time.thread_time() - began_s
+
+
 def fullest(report: Report, count: int) -> list[LimitUse]:
     """Return the limits of which the largest share is used, the fullest first."""
-    # A small share of a small quota rounds down to no byte.
-    uses = (use._replace(limit_bytes=max(1, use.limit_bytes)) for use in report.limits)
-    return nlargest(count, uses, key=lambda use: use.count.live_bytes / use.limit_bytes)
+    return nlargest(count, report.limits, key=lambda use: use.count.live_bytes / use.limit_bytes)

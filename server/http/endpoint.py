@@ -14,6 +14,7 @@ import attrs
 
 from core.management.tables import Backup
 from core.model.operations import alarm_name
+from core.quotas.report import Report
 from net.etcd.member_handle import MemberHandle
 from net.etcd.services import Services
 from net.event_loop.driver import Driver
@@ -80,6 +81,7 @@ class HttpEndpoint:
         port: MemberHandle | None = None,
         control: Control | None = None,
         reactor: Callable[[], Reactor] | None = None,
+        last_report: Callable[[], Report | None] = lambda: None,
     ) -> None:
         """`make_gateway` is called at the first request to the gateway; None for no gateway.
 
@@ -95,6 +97,7 @@ class HttpEndpoint:
         self.status_pages = status_pages
         """Answers the status page, and the vitals that other members ask for."""
         self.measure_machine = measure_machine
+        self._last_report = last_report
         self._driver = driver
         self._services = services
         self._metrics = metrics
@@ -253,7 +256,7 @@ class HttpEndpoint:
                 member_id=self._identity.member_id,
                 cluster_version=ETCD_VERSION,
                 refresh=self.refresh,
-                more=(ResourceFamilies(self._driver.node),),
+                more=(ResourceFamilies(self._driver.node, self._last_report),),
             )
         return Http1Response(200, self._exposition.text(), CONTENT_TYPE)
 

@@ -4,7 +4,7 @@ Rule: the number of series is bounded. /metrics knows no users, so while auth is
 prefixes: only the fullest limit remains, without its name, for the alert.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from heapq import nlargest
 from typing import Final
 
@@ -13,7 +13,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from core.node import Node
-from core.quotas.report import Count, LimitUse
+from core.quotas.report import Count, LimitUse, Report
 from core.quotas.resources import resource_of
 from server.doctor.facts import printable_bytes
 from server.doctor.readings import fullest
@@ -36,20 +36,23 @@ _BY_RESOURCE: Final = (
 
 @attrs.frozen(eq=False)
 class ResourceFamilies(Collector):
-    """Reads the counts of a node at each scrape."""
+    """Reads the counts of a node at each scrape, unless they are so many that it would stall."""
 
     _node: Node
+    _last_report: Callable[[], Report | None]
+    """What it gives then; None on a platform without a monitor."""
 
     def collect(self) -> Iterator[Metric]:
         """Yield the families; cost O(resources + limits)."""
-        report, room = self._node.quotas.report(), self._node.room
+        quotas, room = self._node.quotas, self._node.room
+        report = (None if quotas.is_report_short else self._last_report()) or quotas.report()
         is_hidden = self._node.state.auth.enabled
         yield from _resources({} if is_hidden else report.resources)
         yield from _limits(fullest(report, FULLEST), is_hidden=is_hidden)
         yield CounterMetricFamily(
             "trine_limit_refusals_total",
             "Writes that this member refused for the limit of a prefix.",
-            sum(each.refused for each in report.limits),
+            quotas.refusals,
         )
         yield CounterMetricFamily(
             "trine_quota_compactions_total",

@@ -23,16 +23,18 @@ from core.quotas.limits import (
     EACH_RESOURCE,
     LIMITS_MAX,
     Limit,
+    Limits,
     prefix_fault,
     row_name,
     size_fault,
     stored_limits,
 )
-from core.quotas.report import LimitUse
+from core.quotas.report import LimitUse, Report
 from net.etcd.maintenance import DoctorRequest
 from net.observe.telemetry import Logger
 from net.pb import quota_pb2 as pb
 from net.transport.boundary import FAILED, Boundary
+from server.doctor.readings import sliced_report
 from server.management.tables import ManagementError, Tables
 
 WAITING_MAX: Final = 16
@@ -85,8 +87,10 @@ class QuotaService:
             if not asked.call.over:
                 asked.call.fail(error.failure)
             return
+        limits = self._node.quotas.limits
+        report, _ = await sliced_report(self._node)
         if not asked.call.over:
-            asked.call.reply(self._listed().SerializeToString())
+            asked.call.reply(self._listed(limits, report).SerializeToString())
 
     async def _set(self, request: pb.SetLimitRequest) -> None:
         prefix = _prefix_of(request)
@@ -113,14 +117,13 @@ class QuotaService:
         await self._tables.change(delete(was))
         self._log.info("removed a limit", on=_named(prefix))
 
-    def _listed(self) -> pb.LimitsResponse:
-        quotas = self._node.quotas
-        report, rows = quotas.report(), list[pb.Limit]()
-        if (limit := quotas.limits.each_resource) is not None:
+    def _listed(self, limits: Limits, report: Report) -> pb.LimitsResponse:
+        rows = list[pb.Limit]()
+        if (limit := limits.each_resource) is not None:
             uses = [use for use in report.limits if use.is_each_resource]
             rows.append(_row("", limit, uses, each_resource=True))
         by_prefix = {use.prefix: [use] for use in report.limits if not use.is_each_resource}
-        for prefix, limit in sorted(quotas.limits.by_prefix.items()):
+        for prefix, limit in sorted(limits.by_prefix.items()):
             rows.append(
                 _row(prefix.decode(), limit, by_prefix.get(prefix, []), each_resource=False)
             )

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from core.model.errors import UNIMPLEMENTED, Failure
+from core.quotas.report import Report
 from net.etcd.maintenance import DoctorRequest
 from net.observe.telemetry import Logger
 from net.store.meta import LINEAGE_NOTE, noted_id
@@ -66,7 +67,7 @@ class MemberMonitor:
         self._free_bytes = partial(free_bytes, where, log)
         self._threads = BlockedThreads(log)
         self._instruments = Instruments(opened.driver, config, self._free_bytes, opened.greeter)
-        self._readings = Readings(opened.driver.node)
+        self.readings = Readings(opened.driver.node)
         self._log = log
         self._memory = LowMemory(log)
         self._pages = HugePages(log)
@@ -92,7 +93,7 @@ class MemberMonitor:
         self._ticks += 1
         self._quota_log.tick()
         self._timekeeper.tick()
-        self._readings.tick()
+        self.readings.tick(self._nursery.start_soon)
         is_sample_due = not self._ticks % SAMPLE_S
         if is_sample_due:
             self._instruments.history.add(self._instruments.sample())
@@ -158,7 +159,7 @@ class MemberMonitor:
         )
         history = self._instruments.history
         wake, boundary = endpoint.port.wake, endpoint.port.boundary
-        meter = Meter(driver.node, self._readings, config.name, examiner.watchers_of_others)
+        meter = Meter(driver.node, self.readings, config.name, examiner.watchers_of_others)
         return DoctorService(
             driver.node, examiner, history, self._nursery, wake, boundary, meter=meter
         )
@@ -206,6 +207,10 @@ class MonitorRequests:
         """Update the gauges of the machine."""
         if self._monitor is not None:
             self._monitor.measure()
+
+    def last_report(self) -> Report | None:
+        """Return the counts by resource as the monitor last read them."""
+        return None if self._monitor is None else self._monitor.readings.last_report
 
     def status_page(self, request: Http1Request) -> Http1Response | Http1Pending | None:
         """Answer a request for the status page or the vitals; None for "not found"."""

@@ -11,6 +11,7 @@ from core.events.watch_types import WatchCreate, WatchStream
 from core.model.operations import Compact, DeleteRange, Put, Txn
 from core.mvcc.state import State
 from core.node import Node
+from core.quotas.accounts import Cell
 from server.doctor import readings, writers
 from server.doctor.activity import Activity
 from server.doctor.facts import from_json, to_json
@@ -42,24 +43,25 @@ class World:
         for _ in range(seconds):
             self.do(*commands_of(self.now_s))
             self.now_s += 1
-            self.readings.tick()
+            self.readings.tick(trio.run)
 
     def do(self, *commands):
         do(self.state, *commands)
         while self.node.quotas.due_at <= self.state.change_count:
             self.node.quotas.work()
 
-    def activity(self):
+    def activity(self, *instruments):
         async def others():
             return self.others
 
         async def measure():
             return await Meter(self.node, self.readings, "m1", others).activity()
 
-        return trio.run(measure, clock=MockClock(autojump_threshold=0))
+        return trio.run(measure, clock=MockClock(autojump_threshold=0), instruments=instruments)
 
     def metrics(self):
-        (registry := CollectorRegistry()).register(ResourceFamilies(self.node))
+        registry = CollectorRegistry()
+        registry.register(ResourceFamilies(self.node, lambda: self.readings.last_report))
         families = text_string_to_metric_families(generate_latest(registry).decode())
         return [sample for family in families for sample in family.samples]
 
@@ -145,9 +147,29 @@ def test_rows_and_series_are_bounded_and_include_the_largest():
     assert (activity.resources, len(activity.rows) <= 400, len(activity.limits)) == (900, True, 100)
     assert "r899.a.b" in [row.name for row in activity.rows]
     assert activity.limits[0].prefix == "/registry/a.b/r899/"
+    world.run(readings.READING_S)
     samples = world.metrics()
     assert len(samples) <= 6 * 30 + 2 * 20 + 3
     assert sum(each.labels.get("prefix") == "/registry/a.b/r899/" for each in samples) == 8
+
+
+def test_many_resources_are_read_in_slices_and_not_by_a_scrape():
+    world, read = World(("", "1MiB"), ("/registry/", "1GiB")), [0]
+    world.do(*(Put(b"/registry/a.b/r%d/k" % number) for number in range(1_000)))
+    world.run(readings.READING_S)
+
+    def counting(cell, count=Cell.count):
+        read[-1] += 1
+        return count(cell)
+
+    class Slices(trio.abc.Instrument):
+        def before_task_step(self, task):
+            read.append(0)
+
+    with swapped(Cell, "count", counting):
+        assert (len(world.metrics()) > 100, read) == (True, [0])
+        assert world.activity(Slices()).resources == 1_000
+    assert (sum(read), max(read)) == (2_000, 250)
 
 
 def test_prefixes_stay_text_in_labels_and_no_series_repeats():

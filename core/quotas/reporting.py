@@ -1,0 +1,47 @@
+"""Reads a table of accounts into a report, in slices: clients decide how large the table is."""
+
+from collections.abc import Iterator
+from itertools import count as numbers
+from operator import add
+
+from core.model.incremental import Steps
+from core.quotas.accounts import Account, Accounts
+from core.quotas.limits import Limit, Limits
+from core.quotas.report import Count, LimitUse, Report
+
+SLICE_ROWS = 250
+"""Cells of a slice, and accounts without any."""
+
+
+def report_of(accounts: Accounts, limits: Limits, *, is_complete: bool) -> Steps[Report]:
+    """Return the report. The table may change between slices; new resources are then left out."""
+    rows, resources, uses = numbers(1), dict[bytes, Count](), list[LimitUse]()
+    for prefix in sorted(accounts.resources):
+        account = accounts.resources[prefix]
+        count = resources[prefix] = yield from _count(account, rows)
+        if account.limit is not None:
+            uses.append(_use(account, account.limit, count))
+    for prefix, limit in limits.by_prefix.items():
+        if not limit.is_unlimited:
+            account = accounts.prefixes.get(prefix) or Account(prefix, None)
+            uses.append(_use(account, limit, (yield from _count(account, rows))))
+    others = yield from _count(accounts.others, rows)
+    return Report(is_complete, resources, others, sorted(uses))
+
+
+def _count(account: Account, rows: Iterator[int]) -> Steps[Count]:
+    """Return the sum of an account's cells."""
+    count = account.earlier
+    for cell in account.cells or (None,):
+        if cell is not None:
+            count = Count(*map(add, count, cell.count()))
+        if not next(rows) % SLICE_ROWS:
+            yield
+    return count
+
+
+def _use(account: Account, limit: Limit, count: Count) -> LimitUse:
+    return LimitUse(
+        account.prefix, limit.size_bytes, count, limit.size, account.resource is not None,
+        limit.is_replicated, account.refused,
+    )  # fmt: skip
