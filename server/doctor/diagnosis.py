@@ -162,8 +162,11 @@ def _corruption(facts: Facts) -> Iterator[Finding]:
 
 
 def _quota(facts: Facts) -> Iterator[Finding]:
-    share = percent(facts.used_bytes, facts.quota_bytes)
+    # Such members let old versions nearly fill the quota, and refuse no write for them.
+    keeps_room = bool(facts.reports) and all(each.compacts_for_room for each in facts.reports)
+    share = percent(facts.used_bytes - keeps_room * facts.history_bytes, facts.quota_bytes)
     used = f"{share} % of the quota of {size_text(facts.quota_bytes)} is used"
+    used += " even without old versions" if keeps_room and share >= QUOTA_WARNING_PERCENT else ""
     is_tight = share >= QUOTA_WARNING_PERCENT
     if any(each.kind == "NOSPACE" for each in facts.alarms):
         disarms = any(each.disarms_nospace for each in facts.reports)

@@ -101,6 +101,8 @@ class Vitals(NamedTuple):
     """Its `--raft-engine`; releases before 0.2.0 do not say."""
     disarms_nospace: bool = False
     """Whether it ends the alarm NOSPACE by itself once there is room."""
+    compacts_for_room: bool = False
+    """Whether it compacts before old versions fill the quota."""
     archive_interval_s: int = 0
     archive_from_s: int = 0
     archive_until_s: int = 0

@@ -119,6 +119,7 @@ class Instruments:
             refused=self._refused(),
             lost_writes=metrics.lost_writes,
             raft_engine=self._config.raft_engine,
+            compacts_for_room=driver.node.config.compacts_for_room,
             disarms_nospace=driver.node.config.disarms_nospace,
         )
 

@@ -57,7 +57,12 @@ ARCHIVING = {
     "archive_from_s": NOW_S - 9_000,
     "archive_until_s": NOW_S - 5,
 }
+KEEPING_ROOM = [
+    member(name, compacts_for_room=True, recent=Recent(compaction_keeps_up=True)) for name in "abc"
+]
 SICK = [
+    ("warning quota", "87 % of the quota of 2.0 GiB is used even without old versions",
+     cluster(*KEEPING_ROOM, used_bytes=2 * GIB, history_bytes=GIB // 4)),
     ("critical nospace", "The alarm then ends by itself",
      cluster(member("b", disarms_nospace=True), alarms=NOSPACE, used_bytes=2 * GIB)),
     ("warning limit", "/a/ uses 80 % of its limit of 100 B",
@@ -136,6 +141,7 @@ SICK = [
      on_b(slow_watchers=2, recent=Recent(watchers_stay_behind=True))),
 ]  # fmt: skip
 WELL = [
+    cluster(*KEEPING_ROOM, used_bytes=GIB * 15 // 8, history_bytes=GIB),
     cluster(activity=active(limits=(Limit("/a/", 79, 100),))),
     cluster(),
     cluster(member("b", recent=Recent(compaction_keeps_up=True)), **GROWN),
