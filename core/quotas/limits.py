@@ -62,10 +62,15 @@ class Limits(NamedTuple):
 
 def limits_in_force(config: NodeConfig, management: Management) -> Limits:
     """Return the limits of a member's flags, overridden by those of the cluster."""
+    return limits_of(dict(config.limits), stored_limits(management), config.quota_bytes)
+
+
+def limits_of(own: Mapping[str, str], stored: Mapping[str, str], quota_bytes: int) -> Limits:
+    """Return the limits for these sizes by prefix, of which the stored ones win."""
     found: dict[bytes, Limit] = {}
-    for sizes, is_replicated in ((dict(config.limits), False), (stored_limits(management), True)):
+    for sizes, is_replicated in ((own, False), (stored, True)):
         for prefix, size in sizes.items():
-            found[prefix.encode()] = Limit(size, bytes_of(size, config.quota_bytes), is_replicated)
+            found[prefix.encode()] = Limit(size, bytes_of(size, quota_bytes), is_replicated)
     each_resource = found.pop(EACH_RESOURCE.encode(), None)
     return Limits(found, each_resource)
 

@@ -31,7 +31,7 @@ def try_takeover(config: Config) -> int:
         tell("serve", f"{warning}.")
     say(
         f"A start would take over {config.data_dir} at revision {prepared.facts.revision}. The "
-        f"data takes up to {size_text(sum(prepared.charge))} of a quota of "
+        f"data takes up to {size_text(prepared.charge.total_bytes)} of a quota of "
         f"{size_text(config.quota_bytes)}. Nothing was changed."
     )
     return 0

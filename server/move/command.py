@@ -281,7 +281,7 @@ def _rehearse(
         charge = live.rehearse(*_founding(config))
     room = ""
     if config is not None:
-        used, quota = size_text(sum(charge)), size_text(config.quota_bytes)
+        used, quota = size_text(charge.total_bytes), size_text(config.quota_bytes)
         room = f": the data takes up to {used} of a quota of {quota}"
     tell("move", f"the dry run found no fault{room}. Nothing was changed.")
 

@@ -8,7 +8,8 @@ each other row.
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from core.model.limits import KEY_COST_BYTES, LEASE_COST_BYTES, VERSION_COST_BYTES
@@ -26,6 +27,13 @@ class Charge(NamedTuple):
     """Keys and leases."""
     history_bytes: int = 0
     """Old versions, at their full size. A compaction frees them."""
+    directories: Mapping[bytes, int] = MappingProxyType({})
+    """The live bytes of keys, by what they have before their last slash."""
+
+    @property
+    def total_bytes(self) -> int:
+        """Live data and history."""
+        return self.live_bytes + self.history_bytes
 
 
 class Account:
@@ -35,6 +43,7 @@ class Account:
         self._number = 0
         self._live_bytes = 0
         self._costs: dict[bytes, int] = {}
+        self._directories: dict[bytes, int] = {}
         self._leases: set[int] = set()
         self._revisions = array("q")
         """When versions became history."""
@@ -51,6 +60,7 @@ class Account:
             if lease:
                 cost += _LEASE_ID_BYTES
                 self._leases.add(lease)
+            before_bytes = self._live_bytes
             if old := self._costs.pop(key, 0):
                 self._live_bytes -= old + KEY_COST_BYTES + len(key)
             if value is None:
@@ -58,6 +68,7 @@ class Account:
             else:
                 self._costs[key] = cost
                 self._live_bytes += cost + KEY_COST_BYTES + len(key)
+            self._grow(key.rpartition(b"/")[0], self._live_bytes - before_bytes)
             if old:
                 self._revisions.append(revision)
                 self._sums.append(self._sums[-1] + old)
@@ -66,4 +77,9 @@ class Account:
         """Return the charge. Without `lease_count` all leases count that a row has named."""
         leases = len(self._leases) if lease_count is None else lease_count
         freed_bytes = self._sums[bisect_left(self._revisions, compact_revision)]
-        return Charge(self._live_bytes + leases * LEASE_COST_BYTES, self._sums[-1] - freed_bytes)
+        live_bytes = self._live_bytes + leases * LEASE_COST_BYTES
+        return Charge(live_bytes, self._sums[-1] - freed_bytes, dict(self._directories))
+
+    def _grow(self, directory: bytes, grown_bytes: int) -> None:
+        if size_bytes := self._directories.pop(directory, 0) + grown_bytes:
+            self._directories[directory] = size_bytes

@@ -5,6 +5,7 @@ warning names what the operator must see to. The checks change nothing.
 """
 
 import os.path
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
 from errno import EADDRINUSE
@@ -13,6 +14,8 @@ from urllib.parse import urlsplit
 
 from attrs import frozen
 
+from core.quotas.limits import limits_of
+from core.quotas.resources import Resource, resource_of
 from net.observe.excerpts import excerpt
 from net.observe.telemetry import SILENT
 from net.transport.listen import ListenError, ListenUrl, listen
@@ -21,6 +24,7 @@ from server.configuration.config import Config
 from server.configuration.logs import unwritable_files
 from server.configuration.memory import memory_limit, needed_bytes, size_text
 from server.configuration.preflight import address_of
+from server.doctor.facts import printable_bytes
 from server.replacement.account import Charge
 from server.replacement.handshake import Credentials, handshake_fault
 
@@ -29,6 +33,7 @@ V2_KEYS: Final = (
     "files, so do not delete them"
 )
 _NEARLY_FULL_PERCENT: Final = 80
+_RESOURCES_NAMED_MAX: Final = 10
 _MIB: Final = 1 << 20
 _ANY_HOST: Final = ("", "0.0.0.0", "::")
 _LOOPBACK: Final = {"localhost", "127.0.0.1", "::1"}
@@ -85,7 +90,7 @@ def findings(old: Predecessor, new: Successor | None, charge: Charge) -> list[Fi
 
 def lack_of_room(charge: Charge, quota_bytes: int) -> Finding | None:
     """Compare data with a quota. A start refuses a quota that does not fit into memory."""
-    total_bytes = sum(charge)
+    total_bytes = charge.total_bytes
     if total_bytes * 100 < quota_bytes * _NEARLY_FULL_PERCENT:
         return None
     advised = (total_bytes * 3 // 2 // _MIB + 1) * _MIB
@@ -104,6 +109,23 @@ def lack_of_room(charge: Charge, quota_bytes: int) -> Finding | None:
 def _room(_old: Predecessor, new: Successor, charge: Charge) -> Iterator[Finding]:
     if lack := lack_of_room(charge, new.config.quota_bytes):
         yield lack
+
+
+def _room_of_resources(_old: Predecessor, new: Successor, charge: Charge) -> Iterator[Finding]:
+    """The packages limit each resource, which the old server did not."""
+    limits = limits_of(dict(new.config.quotas.limits), {}, new.config.quota_bytes)
+    if (limit := limits.each_resource) is None:
+        return
+    near_bytes, sizes = limit.size_bytes * _NEARLY_FULL_PERCENT // 100, Counter[Resource]()
+    for directory, size_bytes in charge.directories.items():
+        sizes[resource_of(directory + b"/")] += size_bytes
+    for resource, size_bytes in sizes.most_common(_RESOURCES_NAMED_MAX):
+        if size_bytes >= near_bytes and limits.of_resource(resource):
+            yield Finding(
+                f"{printable_bytes(resource.prefix)} takes up to {size_text(size_bytes)}, and "
+                f"--quota-each-resource refuses new objects from {size_text(limit.size_bytes)} on: "
+                "raise that setting, or the quota"
+            )
 
 
 def _addresses_stay(old: Predecessor, new: Successor, _charge: Charge) -> Iterator[Finding]:
@@ -197,6 +219,7 @@ def _log_can_be_written(_old: Predecessor, new: Successor, _charge: Charge) -> I
 
 _CHECKS: Final[Sequence[Callable[[Predecessor, Successor, Charge], Iterator[Finding]]]] = (
     _room,
+    _room_of_resources,
     _addresses_stay,
     _addresses_are_free,
     _tls_stays,

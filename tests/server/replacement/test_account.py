@@ -34,7 +34,7 @@ def test_the_charge_is_a_close_upper_bound(compact_revision: int) -> None:
     account.add(rows[:100])
     account.add(rows)
     charged = load(facts, [rows])[0].resident_bytes
-    assert charged <= sum(account.charge(compact_revision)) <= charged * 1.1
+    assert charged <= account.charge(compact_revision).total_bytes <= charged * 1.1
 
 
 def test_leases_without_keys_count_where_their_number_is_known() -> None:

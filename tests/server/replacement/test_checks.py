@@ -9,7 +9,7 @@ from attrs import evolve
 from server.configuration.preflight import preflight
 from server.process.refusals import RefusedToStartError
 from server.process.takeover import take_over
-from server.replacement.account import Charge
+from server.replacement.account import Account, Charge
 from server.replacement.checks import Predecessor, Start, Successor, findings, lack_of_room
 from server.replacement.handshake import Credentials
 from tests.files import making
@@ -30,6 +30,27 @@ def told(old_url: str, listen: str, *flags: str, start=Start.UNDER_WAY, **known)
     old = Predecessor(**{"client_urls": [old_url], "is_running": True, **known})
     new = Successor(evolve(config, quota_bytes=MIB), start, "do otherwise")
     return ["!" * each.is_fault + each.text for each in findings(old, new, Charge())]
+
+
+def test_a_resource_near_the_limit_of_each_is_a_warning() -> None:
+    account, old = Account(), Predecessor(client_urls=[], is_running=True)
+    keys = [b"secrets/a/1", b"secrets/b/1", b"leases/a/1", b"leases/a/2", *[b"pods/a/1"] * 2]
+    for n, key in enumerate(keys, 2):
+        account.add([(n, n, 0, b"/registry/" + key, 0, n, 1, 0, 0, bytes(50_000))])
+
+    def warnings(*flags: str) -> list[tuple[str, bool]]:
+        new = Successor(evolve(configured(*flags), quota_bytes=MIB), Start.LATER, "")
+        return findings(old, new, account.charge(0))
+
+    assert warnings("--quota-each-resource=10%") == [
+        (
+            "/registry/secrets/ takes up to 99.0 KiB, and --quota-each-resource refuses new "
+            "objects from 102.4 KiB on: raise that setting, or the quota",
+            False,
+        )
+    ]
+    assert warnings() == warnings("--quota-each-resource=13%") == []
+    assert warnings("--quota-each-resource=10%", "--quota-prefix=/registry/secrets/=50%") == []
 
 
 def test_data_at_the_quota_is_a_fault_and_data_near_it_a_warning() -> None:
