@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -49,6 +49,10 @@ RETRY_S_MIN: Final = 10
 RETRY_S_MAX: Final = 600
 STORE_LAG_S_MAX: Final = 60.0
 ROWS_KEPT: Final = 100
+PROMPT_BACKUPS: Final = 5
+"""After so many within the schedule's interval, or a day, the archive waits for the next one."""
+_EXTRA_PAUSE_S: Final = 60
+_DAY_S: Final = 86_400
 _EXIT_S_MAX: Final = 2.0
 
 
@@ -88,7 +92,7 @@ class Scheduler:
         self._claim = Claim(tables, driver.node.config.member_id)
         self._unrecorded: Backup | None = None
         """This member's last backup, until the table has it."""
-        self._pause_s = 0
+        self._interval_s = self._pause_s = 0
         self._retry_at_s = 0.0
 
     async def run(self) -> None:
@@ -97,8 +101,8 @@ class Scheduler:
         self._log.info("backups are scheduled", schedule_utc=settings.schedule.expression,
                        time_zone=str(settings.schedule.zone),
                        location=settings.location.path)  # fmt: skip
-        gap_s = await trio.to_thread.run_sync(settings.schedule.longest_gap_s)
-        self._metrics.backup_interval_s = gap_s
+        self._interval_s = await trio.to_thread.run_sync(settings.schedule.longest_gap_s)
+        self._metrics.backup_interval_s = self._interval_s
         await self._delete_scratch()
         looks = 0
         while True:
@@ -111,13 +115,15 @@ class Scheduler:
             await trio.sleep(LOOK_S)
 
     def _is_due(self) -> bool:
-        if self._archiver is not None and self._archiver.lacks_backup:
+        now_s = int(time.time())
+        rows = set(filter(None, (*self._tables.applied.rows(Backup), self._unrecorded)))
+        is_wanted = self._archiver is not None and self._archiver.lacks_backup
+        if is_wanted and allows_extra((row.time for row in rows), now_s, self._interval_s):
             return True
-        rows = filter(None, (*self._tables.applied.rows(Backup), self._unrecorded))
         # A new cluster takes its first backup before its clients have written.
         is_empty = self._driver.node.state.revision == 1
         taken_s = (row.time for row in rows if is_empty or row.revision > 1)
-        return self._settings.schedule.is_due(int(time.time()), taken_s)
+        return self._settings.schedule.is_due(now_s, taken_s)
 
     def _has_turn(self, looks: int) -> bool:
         """Whether to begin a backup that was due and unclaimed at this many looks in a row."""
@@ -247,6 +253,16 @@ class Scheduler:
         # What cannot be deleted makes the next backup fail, with the reason.
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(partial(shutil.rmtree, self._scratch, ignore_errors=True))
+
+
+def allows_extra(taken_s: Iterable[int], now_s: int, interval_s: int) -> bool:
+    """Whether the archive may have a backup beside the schedule, after those taken at these times.
+
+    Each pushes an older one out of the retention, so a fault that lasts gets ever fewer.
+    """
+    recent = [each for each in taken_s if 0 <= now_s - each < min(interval_s, _DAY_S)]
+    beyond = len(recent) - PROMPT_BACKUPS
+    return beyond < 0 or now_s - max(recent) >= _EXTRA_PAUSE_S << 2 * beyond
 
 
 def obsolete_rows(rows: Sequence[Backup], now_s: int) -> list[Backup]:

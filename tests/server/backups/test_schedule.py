@@ -7,7 +7,7 @@ import pytest
 from core.management.tables import Backup
 from server.backups.catalogue import BackupFile, backups_among, expired
 from server.backups.schedule import Schedule
-from server.backups.scheduler import obsolete_rows
+from server.backups.scheduler import allows_extra, obsolete_rows
 from server.configuration.backups import Retention
 from tests.support.configured import configured, faults
 
@@ -129,3 +129,11 @@ def test_a_retention_is_a_number_or_an_age():
 def test_a_wrong_setting_is_refused_with_what_to_write(flags, words):
     (sentence,) = faults(*flags)
     assert words in sentence
+
+
+def test_an_archive_that_keeps_losing_its_backup_does_not_push_out_the_retention():
+    taken_s = [NOON - 6 * HOUR, NOON + DAY]
+    for now_s in range(NOON, NOON + 6 * HOUR, 10):
+        if allows_extra(taken_s, now_s, 6 * HOUR):
+            taken_s.append(now_s)
+    assert [each - NOON for each in taken_s[2:]] == [0, 10, 20, 30, 40, 100, 340, 1300, 5140, 20500]
