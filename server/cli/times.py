@@ -106,7 +106,8 @@ def _moment(words: str, now: datetime) -> datetime | None:
         on = date.fromisoformat(day) if day[:1].isdigit() else here.date()
     except ValueError as fault:
         raise ValueError(f"{words!r} is no time: {fault}") from None
-    if day == "yesterday" or (not day and clock > here.time()):
+    is_to_come = datetime.combine(on, clock, zone).timestamp() > now.timestamp()
+    if day == "yesterday" or (not day and is_to_come):
         on -= timedelta(days=1)
     first, second = (datetime.combine(on, clock.replace(fold=each), zone) for each in (0, 1))
     if first.timestamp() != second.timestamp():

@@ -83,6 +83,12 @@ def test_this_machines_zone_counts_with_its_summer_time_and_is_echoed():
     assert parse_time(echoes[0], now) == datetime(2026, 7, 1, 10, tzinfo=UTC)
 
 
+@pytest.mark.usefixtures("in_berlin")
+def test_a_time_of_the_repeated_hour_is_not_taken_for_yesterdays():
+    with pytest.raises(ValueError, match="the clocks changed"):
+        parse_time("02:30", datetime(2026, 10, 25, 2, 10, fold=1))
+
+
 def test_any_mix_of_these_texts_gives_a_time_or_a_sentence():
     chance, texts, said = Random(1), [*IN_UTC, *REFUSED], []
     for _ in range(2000):
