@@ -28,6 +28,8 @@ from server.archive.wording import time_text
 from server.backups.errors import BackupError
 
 ANY_INDEX: Final = (1 << 63) - 1
+NEAR_MS: Final = 5_000
+"""A running member takes a mark in this time, and the clocks of two members differ by less."""
 T = TypeVar("T")
 Wanted: TypeAlias = Callable[[bytes], bool]
 """Chooses among the keys of a range."""
@@ -48,6 +50,8 @@ class Change(NamedTuple):
     value: bytes | None
     time_ms: int
     """It was applied by this time, as a rule less than a second before; 0 if that is not known."""
+    after_ms: int = 0
+    """It was not applied yet at this time; 0 if that is not known."""
 
 
 @frozen
@@ -61,6 +65,8 @@ class Point:
     applied: int
     """The applied index, which tells apart the leases and users of one revision; or `ANY_INDEX`."""
     compact_revision: int
+    after_ms: int = 0
+    """The cluster had not reached its revision at this time; 0 if that is not known."""
 
     @property
     def position(self) -> Position:
@@ -164,7 +170,7 @@ class Archive:
             }
             if len({each[:2] for each in spans}) > 1:
                 raise _ambiguous(what, list(spans.values()))
-            found = (
+            found = [
                 Point(
                     file.timeline, mark.revision, mark.time_ms, mark.applied, mark.compact_revision
                 )
@@ -173,11 +179,15 @@ class Archive:
                 if file.from_ms <= time_ms <= file.to_ms
                 for marks in self._read(file, around)
                 for mark in marks
-                if mark.time_ms <= time_ms
-            )
-            best = max(found, key=lambda each: (each.time_ms, each.applied), default=None)
+            ]
+            by_then = (each for each in found if each.time_ms <= time_ms)
+            best = max(by_then, key=lambda each: (each.time_ms, each.applied), default=None)
             if best is None:
                 raise self._missing(what)
+            near = [each for each in found if 0 <= time_ms - each.time_ms < NEAR_MS]
+            if any(e.timeline != best.timeline and e.revision != best.revision for e in near):
+                raise _ambiguous(what, list(spans.values()))
+            _require_one_pass(time_ms, near, found)
             return best
 
         return self._with_repeats(find)
@@ -187,28 +197,24 @@ class Archive:
 
         def find() -> Point:
             stretch = self._stretch(revision, Position(revision, 0), timeline)
-            time_ms, compact_revision = ANY_INDEX, 0
+            after_ms, time_ms, compact_revision = 0, ANY_INDEX, 0
 
-            def look(segment: Segment) -> tuple[int, int]:
+            def look(segment: Segment) -> tuple[int, int, int]:
                 header = segment.header
                 if not header.start.revision <= revision <= header.end.revision:
-                    return ANY_INDEX, 0
+                    return ANY_INDEX, 0, 0
                 marks = _marks_of(segment)
                 compacted = (each.compact_revision for each in marks if each.revision <= revision)
-                return _time_of(revision, marks, header.next_ms), max(compacted, default=0)
+                return *_times_of(revision, marks, header.next_ms), max(compacted, default=0)
 
             for file in stretch.files:
                 if file.start.revision <= revision <= file.end.revision:
-                    for by_ms, compacted in self._read(file, look):
-                        time_ms = min(time_ms, by_ms)
+                    for by_ms, not_yet_ms, compacted in self._read(file, look):
+                        time_ms, after_ms = min(time_ms, by_ms), max(after_ms, not_yet_ms)
                         compact_revision = max(compact_revision, compacted)
-            return Point(stretch.timeline, revision, time_ms, ANY_INDEX, compact_revision)
+            return Point(stretch.timeline, revision, time_ms, ANY_INDEX, compact_revision, after_ms)
 
         return self._with_repeats(find)
-
-    def time_of(self, revision: int, timeline: Timeline | None = None) -> int:
-        """Return the time in ms by which a revision was applied."""
-        return self.point_of(revision, timeline).time_ms
 
     def changes(
         self,
@@ -354,7 +360,7 @@ class Archive:
             return [
                 Change(
                     each.key, mod, each.create_revision, each.version, each.lease,
-                    each.value if each.version else None, _time_of(mod, marks, header.next_ms),
+                    each.value if each.version else None, *_times_of(mod, marks, header.next_ms),
                 )
                 for each in records
                 if known < (mod := each.mod_revision) <= last
@@ -443,9 +449,26 @@ def _marks_of(segment: Segment) -> list[Mark]:
     return [segment.header.start.mark, *segment.facts().marks]
 
 
-def _time_of(revision: int, marks: Sequence[Mark], next_ms: int) -> int:
+def _times_of(revision: int, marks: Sequence[Mark], next_ms: int) -> tuple[int, int]:
+    """Return by when a revision was applied, and after when: a restart loses unstored marks."""
     at = bisect_left(marks, revision, key=lambda each: each.revision)
-    return marks[at].time_ms if at < len(marks) else next_ms
+    return marks[at].time_ms if at < len(marks) else next_ms, marks[at - 1].time_ms if at else 0
+
+
+def _require_one_pass(time_ms: int, near: Sequence[Point], around: Sequence[Point]) -> None:
+    """Raise NotArchivedError if the clock went past a time between two marks just before it."""
+    last = max(near, key=lambda each: each.applied, default=None)
+    if last is None:
+        return
+    later = [
+        e.applied for e in around if e.time_ms > time_ms + NEAR_MS and e.applied < last.applied
+    ]
+    passed = [each.revision for each in near if later and each.applied <= max(later)]
+    if passed and max(passed) != last.revision:
+        raise NotArchivedError(
+            f"{time_text(time_ms)} is ambiguous, since a member's clock was set back: choose "
+            f"--revision {max(passed)} or --revision {last.revision}"
+        )
 
 
 def _chain_at(segment: Segment, revision: int) -> int:

@@ -90,11 +90,14 @@ def require_room(directory: str, store: str) -> None:
         stat = os.stat(store)
     except FileNotFoundError:  # A defragmentation has replaced it just now.
         return
-    # A backup needs three copies beside the store, and one in the destination.
-    needed, free = 4 * stat.st_size + HEADROOM_BYTES, shutil.disk_usage(directory).free
-    if os.stat(directory).st_dev == stat.st_dev and free < needed:
+    usage, is_beside = shutil.disk_usage(directory), os.stat(directory).st_dev == stat.st_dev
+    # A backup needs three copies beside the store, and one in the destination, which may be
+    # larger than the store. Without room for it nothing is ever pruned.
+    needed = (4 if is_beside else 2) * stat.st_size + HEADROOM_BYTES
+    if usage.total and usage.free < needed:  # Some network file systems tell no size.
+        disk = "the disk of the member's data" if is_beside else "a disk"
         raise BackupError(
-            f"{directory} is on the disk of the member's data, where {size_text(free)} are free "
-            f"and the archive leaves {size_text(needed)}: free some space, or lower "
-            "--backup-retention"
+            f"{directory} is on {disk}, where {size_text(usage.free)} are free and the archive "
+            f"leaves {size_text(needed)}: free some space, or lower --backup-retention and run "
+            "trine backup prune"
         )

@@ -21,7 +21,7 @@ from net.disk import Disk, RealDisk
 from net.encryption.keys import KeyMissing
 from net.store.errors import StoreError
 from server.archive.catalogue import needless
-from server.archive.reader import Archive, Point
+from server.archive.reader import NEAR_MS, Archive, Point
 from server.archive.storage import Storage, open_storage
 from server.backups import verifying
 from server.backups.catalogue import BackupFile, backups_among, expired
@@ -212,7 +212,14 @@ def _point(archive: Archive, at: str | None, revision: int | None) -> Point:
     except ValueError as fault:
         raise click.BadParameter(f"{fault}.", param_hint="'--at'") from fault
     click.echo(f"Looking for the state at {time_text(time_ms)}")
-    return archive.revision_at(time_ms)
+    point = archive.revision_at(time_ms)
+    if time_ms - point.time_ms > NEAR_MS:
+        tell(
+            "backup fetch",
+            f"the archive has no times between {time_text(point.time_ms)} and then, as after a "
+            "restart: the file lacks the writes of that span. To include some, give --revision.",
+        )
+    return point
 
 
 def _histories(destination: Destination) -> tuple[list[BackupFile], dict[int, frozenset[int]]]:

@@ -5,16 +5,12 @@ give two histories the same lineage and the same revisions; the later one is the
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final
 
 from server.archive import reader
 from server.archive.catalogue import Stretch
 from server.backups.errors import BackupError
 from server.history.changes import Change, Keys
 from server.history.marks import Period
-
-_MARK_MS: Final = 1_000
-"""The archive has a mark for each second with a change."""
 
 
 class ArchivedSource:
@@ -65,11 +61,11 @@ class ArchivedSource:
         if revision <= stretch.after:
             return Period(None, stretch.from_ms)
         try:
-            time_ms = self._archive.time_of(revision, stretch.timeline)
+            point = self._archive.point_of(revision, stretch.timeline)
         except (BackupError, OSError) as fault:
             self._warn(fault)
             return Period(None, None)
-        return Period(time_ms - _MARK_MS, time_ms)
+        return Period(point.after_ms or None, point.time_ms)
 
 
 def own_stretches(stretches: Sequence[Stretch], revision: int) -> list[Stretch]:
@@ -84,6 +80,6 @@ def own_stretches(stretches: Sequence[Stretch], revision: int) -> list[Stretch]:
 
 
 def _change(archived: reader.Change) -> Change:
-    key, revision, create, _, lease, value, time_ms = archived
-    period = Period(time_ms - _MARK_MS, time_ms) if time_ms else None
+    key, revision, create, _, lease, value, time_ms, after_ms = archived
+    period = Period(after_ms or None, time_ms) if time_ms else None
     return Change(key, revision, create, lease, value, period)

@@ -23,6 +23,8 @@ from server.archive import worker
 from server.archive.reader import Change
 from server.backups.errors import BackupError
 from server.configuration.backups import Location
+from server.history.archived import ArchivedSource
+from server.history.changes import Keys
 from tests.support.archives import BEGIN_MS, Archived
 from tests.support.command import trine
 
@@ -252,11 +254,11 @@ def test_a_reader_goes_on_when_the_writer_merges_its_files(made):
     made.merge()
     assert len(made.storage.listing().files) == 2
     assert [first, *changes] == [
-        Change(b"/k/1", 3, 3, 1, 0, b"a secret value", BEGIN_MS + 11_000),
-        Change(b"/k/1", 5, 0, 0, 0, None, BEGIN_MS + 31_000),
+        Change(b"/k/1", 3, 3, 1, 0, b"a secret value", BEGIN_MS + 11_000, BEGIN_MS + 10_000),
+        Change(b"/k/1", 5, 0, 0, 0, None, BEGIN_MS + 31_000, BEGIN_MS + 30_000),
     ]
     found = archive.state(b"/", b"\0", 4, wanted=lambda key: key != b"/k/1")
-    assert ([each.key for each in found], archive.time_of(4)) == (
+    assert ([each.key for each in found], archive.point_of(4).time_ms) == (
         [b"/k/0", b"/k/2"],
         BEGIN_MS + 21_000,
     )
@@ -264,9 +266,53 @@ def test_a_reader_goes_on_when_the_writer_merges_its_files(made):
 
 def test_the_archive_leaves_room_on_the_disk_of_the_members_data(tmp_path, monkeypatch):
     (tmp_path / "store").write_bytes(bytes(1 << 20))
-    usage = SimpleNamespace(free=516 << 20)
+    usage = SimpleNamespace(total=1 << 30, free=516 << 20)
     monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
     worker.require_room(f"{tmp_path}/new/backups", f"{tmp_path}/store")
     usage.free -= 1
     with pytest.raises(BackupError, match="is on the disk of the member's data"):
         worker.require_room(f"{tmp_path}/new/backups", f"{tmp_path}/store")
+
+
+def test_the_archive_leaves_room_for_a_backup_on_another_disk(tmp_path, monkeypatch):
+    usage = SimpleNamespace(total=1 << 30, free=512 << 20)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    elsewhere = "/proc/version"  # It has no bytes.
+    worker.require_room(str(tmp_path), elsewhere)
+    usage.free -= 1
+    with pytest.raises(BackupError, match="free some space"):
+        worker.require_room(str(tmp_path), elsewhere)
+    usage.total = usage.free = 0  # Some network file systems tell no size.
+    worker.require_room(str(tmp_path), elsewhere)
+
+
+def test_a_time_that_the_clock_showed_twice_is_refused(made):
+    made.now_ms -= 25_000
+    for _ in range(4):
+        made.put(b"later", b"")
+        made.wait(10)
+    said = fetch(made, "--at=2026-12-26 00:00:28")
+    assert "was set back: choose --revision 4 or --revision 8" in said
+    assert fetch(made, "--at=2026-12-26 00:00:05").revision == 2
+    assert fetch(made, "--at=2026-12-26 00:00:50").revision == 10
+
+
+def test_a_time_that_two_restores_of_one_backup_have_is_refused(made):
+    other = Archived(made.directory, now_ms=BEGIN_MS + 20_000)
+    other.put(b"other", b"")
+    other.wait(10)
+    at = "--at=2026-12-26 00:00:25"
+    assert "is ambiguous: choose among the timelines" in fetch(made, at)
+    assert keys(fetch(made, at, f"--timeline={other.timeline.id}")) == [b"other"]
+
+
+def test_times_are_not_made_up_for_changes_whose_marks_a_restart_took(made):
+    revision, stopped_ms = made.delete(b"/k/3"), made.now_ms
+    made.now_ms += 3_600_000
+    made.wait(10)
+    archive = made.reader()
+    source = ArchivedSource(archive, archive.stretches()[0], pytest.fail)
+    (change,) = source.changes(Keys(b"/k/3"), revision - 1, revision)
+    assert change.period == source.period_of(revision) == (stopped_ms, stopped_ms + 3_601_000)
+    told = backup(made, "fetch", "--at=2026-12-26 00:30", str(made.directory.parent / "out.db"))
+    assert "no times between 2026-12-26 00:00:40 UTC and then" in told.err
