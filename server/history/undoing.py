@@ -8,9 +8,9 @@ the command is run again.
 import json
 from collections.abc import Collection, Iterator
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-from server.history.changes import Past
+from server.history.changes import Gap, Past
 from server.history.cluster import Cluster
 from server.history.deletions import OWN_PREFIX, Deletions, deletions_in, last_deletion
 from server.history.fields import node_at
@@ -21,6 +21,9 @@ from server.history.present import Present
 from server.history.restoring import Outcome, restore
 from server.history.scopes import Scope
 from server.objects.trees import tree_of
+
+RESUME_MS_MAX: Final = 3_600_000
+"""If the same words mean a time that is later by more, they are about another deletion."""
 
 
 class Since(NamedTuple):
@@ -73,6 +76,8 @@ class Undo(NamedTuple):
     since: Since | None
     window: Window
     deletions: Deletions
+    gap: Gap | None
+    """The last gap in its revisions, unless all that it restores was deleted after that."""
     steps: list[Step]
     is_cut_short: bool
     """Whether the past begins later than the window should."""
@@ -103,7 +108,9 @@ def prepare(
     began = min((each.deleted.began for each in steps if each.fate is Fate.RESTORE), default=0)
     is_asked = window.basis is Basis.ASKED
     reaches_too_far = bool(began and is_asked and since and since.may_follow(began, past))
-    return Undo(scope, since, window, deletions, steps, asked.after < past.first, reaches_too_far)
+    gaps = [each for each in past.gaps(window.after, window.last) if 0 < began <= each.last]
+    gap, is_cut_short = gaps[-1] if gaps else None, asked.after < past.first
+    return Undo(scope, since, window, deletions, gap, steps, is_cut_short, reaches_too_far)
 
 
 def carry_out(undo: Undo, cluster: Cluster, keys_in_use: Collection[str]) -> Iterator[Outcome]:
@@ -111,7 +118,8 @@ def carry_out(undo: Undo, cluster: Cluster, keys_in_use: Collection[str]) -> Ite
     since, window, key = undo.since, undo.window, _key_of(undo.scope)
     is_noted = since is not None and since.time_ms is not None and bool(undo.having(Fate.RESTORE))
     if since is not None and is_noted:
-        note = {"asked": _asked_text(undo.scope, since), "after": window.after, "last": window.last}
+        asked = _asked_text(undo.scope, since)
+        note = {"asked": asked, "time": since.time_ms, "after": window.after, "last": window.last}
         while cluster.put_if((), key, json.dumps(note).encode(), 0) is None:
             continue
     yield from restore(undo.steps, cluster, undo.scope.layout, keys_in_use)
@@ -135,9 +143,10 @@ def _last(past: Past, scope: Scope) -> Window:
 def _asked(cluster: Cluster, past: Past, scope: Scope, since: Since) -> Window:
     for version in cluster.read_each([_key_of(scope)]).versions:
         note = tree_of(version.value or b"")
-        after, last = node_at(note, "after"), node_at(note, "last")
+        after, last, time_ms = (node_at(note, each) for each in ("after", "last", "time"))
         is_same = node_at(note, "asked") == _asked_text(scope, since)
-        if is_same and isinstance(after, int) and isinstance(last, int):
+        is_recent = isinstance(time_ms, int) and (since.time_ms or 0) - time_ms <= RESUME_MS_MAX
+        if is_same and is_recent and isinstance(after, int) and isinstance(last, int):
             return Window(after, min(last, past.last), Basis.RESUMED)
     return Window(since.revision_in(past), past.last, Basis.ASKED)
 

@@ -40,6 +40,10 @@ from server.history.undoing import Since, UndoError
 
 READS_MAX: Final = 3
 """How often a read begins again because a compaction has overtaken it."""
+_ELSEWHERE: Final = (
+    "If each member has its own backup directory, run this on the machine of the one that writes "
+    "the archive: trine doctor names it"
+)
 _KEEPALIVE_S: Final = (10.0, 20.0)
 _ACCESS: Final = ("endpoints", "cacert", "cert", "key", "command_timeout")
 _OWN: Final = ("words", "namespace", "prefix", "plain", "etcd_prefix", "since", "since_revision")
@@ -90,7 +94,7 @@ def session(command: str, options: Mapping[str, Any]) -> Generator["Session"]:
         with closing(LiveCluster(attrs.evolve(access, keepalive_s=_KEEPALIVE_S))) as cluster:
             yield Session(command, cluster, options)
     except NamingError as fault:
-        raise click.UsageError(f"{fault}.") from fault
+        raise click.UsageError(safe(f"{fault}.")) from fault
     except CallError as fault:
         fail(command, advice_for(str(fault)))
     except UndoError as fault:
@@ -218,13 +222,17 @@ class Session:
         for gap in past.gaps(after, last):
             self.warn(
                 f"neither the member nor the archive has the revisions {gap.after + 1} to "
-                f"{gap.last}: only their sum is known."
+                f"{gap.last}: only their sum is known. {_ELSEWHERE}."
             )
 
     def beginning(self, past: Past) -> str:
         """Return a sentence on how far back the past goes."""
         when = period_text(past.period_of(past.first))
-        advice = "" if self._has_archive else "; if there is an archive, give --backup-dir"
+        advice = (
+            ""
+            if self._has_archive
+            else f"; if there is an archive, give --backup-dir. {_ELSEWHERE}"
+        )
         return f"the history before revision {past.first} ({when}) is compacted{advice}."
 
     def _member(self, probe: bytes) -> MemberSource:
@@ -262,8 +270,8 @@ class Session:
             return []
         if archive is None:
             return []
-        self._has_archive = True
         own = own_stretches(stretches, self.cluster.read(probe, b"", 1).revision)
+        self._has_archive = bool(own)
         if not own and self._options["backup_dir"]:
             self.warn("--backup-dir has no archive of this cluster since its last restore.")
         return [ArchivedSource(archive, each, self._warn_of_archive) for each in own]

@@ -148,6 +148,12 @@ def _print_plan(planned: Undo, past: Past, current: Session) -> None:
     ]
     _print_reasons("Leave out", planned.having(Fate.LEFT_OUT), scope.layout, lines)
     _print_reasons("Refuse", planned.having(Fate.REFUSED), scope.layout)
+    if planned.gap is not None:
+        known = period_text(past.period_of(planned.gap.after))
+        say(
+            f"\nWhat was deleted in the gap comes back as it was at revision {planned.gap.after} "
+            f"({known}), without later changes, and also if it was deleted on purpose."
+        )
     if planned.may_reach_too_far:
         say("\nThe time of the first deletions is not known: they may be older than you asked for.")
     say("")
@@ -162,11 +168,11 @@ def _print_reasons(
 
 
 def _confirm(planned: Undo, *, is_confirmed: bool) -> None:
-    if is_confirmed and planned.may_reach_too_far:
+    if is_confirmed and (doubt := _doubt_of(planned)):
         fail(
             "undo",
-            "nothing was written, since the plan may reach further back than --since. Confirm it "
-            f"without --yes, or give --since-revision {planned.window.after} instead",
+            f"nothing was written, since the plan {doubt}. Confirm it without --yes, or give "
+            f"--since-revision {planned.window.after} instead",
         )
     count = counted(len(planned.having(Fate.RESTORE)), "key")
     try:
@@ -175,6 +181,14 @@ def _confirm(planned: Undo, *, is_confirmed: bool) -> None:
         click.echo(err=True)
     if not is_confirmed:
         fail("undo", "nothing was written. To carry out the plan, answer y or give --yes")
+
+
+def _doubt_of(planned: Undo) -> str:
+    """Return why a person must read the plan; nothing if none must."""
+    if planned.may_reach_too_far:
+        return "may reach further back than --since"
+    is_by_revision = planned.since is not None and planned.since.revision is not None
+    return "" if planned.gap is None or is_by_revision else "reaches over a gap in the history"
 
 
 def _write(planned: Undo, current: Session, keys_in_use: Sequence[str]) -> list[Outcome]:

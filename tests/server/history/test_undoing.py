@@ -297,6 +297,18 @@ def test_an_interrupted_undo_is_finished_although_its_time_has_moved_on(store):
     assert store.contents() == before[1]
 
 
+def test_an_undo_that_was_given_up_long_ago_is_not_taken_for_the_next_one(store):
+    before = store.create(WEB)
+    store.delete(WEB)
+    undo = store.prepare("/registry/", Since(None, 1000 * before, "10m"))
+    next(carry_out(undo, store.cluster, ()))
+    store.delete(WEB)  # On purpose.
+    store.create(CLAIM)
+    store.delete(CLAIM)
+    store.marks = Marks([(day_ms := 86_400_000, store.revision - 1)])
+    assert store.undo("/registry/", Since(None, day_ms, "10m")) == [f"restore {CLAIM}"]
+
+
 def test_a_plan_says_if_a_restart_or_a_compaction_hides_its_beginning(store):
     store.create(WEB)
     store.delete(WEB)
@@ -318,6 +330,17 @@ def test_a_deletion_is_undone_from_the_archive_and_across_its_gaps(store, archiv
     store.archived = archived
     assert store.undo(SHOP) == [f"restore {SHOP}", f"restore {WEB}"]
     assert store.contents() == before
+
+
+def test_a_plan_says_if_a_gap_may_hide_later_versions(store):
+    store.archived = [(1, store.create(WEB))]
+    store.create(WEB, {"replicas": 2})
+    store.delete(WEB)
+    store.create(CLAIM)
+    store.compact()
+    store.delete(CLAIM)
+    assert store.prepare(WEB).gap == (3, 6)
+    assert store.prepare(CLAIM, Since(1)).gap is None
 
 
 def test_the_check_names_what_is_gone_or_terminating_again(store):

@@ -189,13 +189,36 @@ def test_the_archive_has_what_a_compaction_and_a_restart_took(tmp_path):
         member.start()
         assert client("undo", "/k", "--yes", "--backup-dir=").code == 1
         assert client("undo", "/k", "--since=1h", "--yes").code == 0
-        lines = client("history", "/k", backups).out.splitlines()
+        told = client("history", "/k", backups)
+        lines = re.sub("between TIME and TIME", "TIME", told.out).splitlines()
         assert lines[:3] == [
             "3  TIME  created  /k",
             '    value: (none) -> "v"',
             "4  TIME  deleted  /k",
         ]
         assert lines[3].endswith("created  /k")
+
+
+def test_an_archive_that_another_member_has_continued_is_not_trusted_with_yes(tmp_path):
+    backups = f"--backup-dir={tmp_path / 'backups'}"
+    with running(trine(tmp_path / "data", backups, *ARCHIVE)) as member:
+        client = Client(member)
+        client.put("/k", b"old")
+        fetch = "backup", "fetch", backups, "--revision=2", str(tmp_path / "fetched.db")
+        until(lambda: command.trine(*fetch).code == 0, "the archive does not begin")
+        member.stop()
+        member.start("--backup-changes=0")
+        client.put("/k", b"new")
+        client.delete("/k")
+        client.ask("KV/Compact", pb.CompactionRequest(revision=client.put("/other", b"")))
+        told = client("undo", "/k", "--yes")
+        assert (told.code, client.contents("/k")) == (1, {})
+        assert "comes back as it was at revision 2" in told.out
+        assert "the one that writes the archive" in told.err
+        assert client("undo", "/k", "--yes", "--since-revision=2").code == 0
+        (tmp_path / "empty").mkdir()
+        told = client("undo", "/never", f"--backup-dir={tmp_path}/empty")
+        assert "the one that writes the archive" in told.err
 
 
 def test_with_users_only_root_may_undo_and_others_read_what_they_may(tmp_path, etcdctl):
