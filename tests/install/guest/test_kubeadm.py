@@ -134,6 +134,19 @@ def test_the_walkthrough_moves_it_back(guest):
     assert_serves(guest, ETCD, "on-etcd", "on-trine")
 
 
+@step(begins="ready-to-move", leaves="taken-over")
+def test_the_patched_manifest_takes_the_directory_of_etcd_over(guest):
+    with_writes(guest, offline(blocks("kubeadm")[1]), "taking", TRINE)
+    assert_serves(guest, TRINE, "on-etcd")
+    guest.run("kubectl create configmap on-trine")
+
+
+@step(begins="taken-over")
+def test_after_a_takeover_an_upgrade_without_the_patch_does_not_revive_etcd(guest):
+    fail_to_upgrade(guest)
+    assert_serves(guest, TRINE, "on-etcd", "on-trine")
+
+
 def send_image_and_patch(guest, built):
     guest.send("/root", built.out / "trine-image.tar")
     guest.send("/etc/kubernetes", built.out / "kubeadm/patches")
