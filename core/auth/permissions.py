@@ -118,7 +118,7 @@ def permits_all(state: State, commands: Sequence[Command], puts: Sequence[UsualP
     It is sure if each of their users may read and write the whole span of their keys, and the keys
     of their leases: a few checks in place of several for each put (hot path).
     """
-    if None in puts or set(map(type, commands)) != _ONLY_AUTHENTICATED:
+    if None in puts or not _ONLY_AUTHENTICATED.issuperset(map(type, commands)):
         return False
     keys, _, lease_ids, _ = zip(*puts, strict=True)
     auth, low, end = state.auth, min(keys), max(keys) + b"\0"

@@ -109,7 +109,9 @@ class PendingProposals:
         if type(waiter) is LeaseExpire:
             self.own_count -= 1
             self._expiry_ended(waiter)
-        elif type(waiter) is AlarmSet or type(waiter) is Compact:
+        elif type(waiter) is AlarmSet or (
+            type(waiter) is Compact and self._upkeep.get(Compact) == sequence
+        ):
             self.own_count -= 1
             del self._upkeep[type(waiter)]
             self._upkeep_ended(waiter, answer)

@@ -265,7 +265,7 @@ class Database:
             leases=[(lease, ttl_s, self.index) for lease, ttl_s in sorted(leases.items())],
             alarms=self._alarms(),
             members=self.members(),
-            auth=with_lasting([*self._auth(), *self._settings()]),
+            auth=with_lasting([*self._auth(), *self._settings()]) or (),
             raised_to=self._raised_to,
         )
 

@@ -54,8 +54,11 @@ class Scope:
         prefixes = tuple(map(layout.prefix_of, sorted(FLEETING)))
         if self.keys.key.startswith(prefixes) or not self.keys.range_end:
             return self
-        keys = Keys(*self.keys[:2], lambda key: not key.startswith(prefixes) and is_wanted(key))
-        return evolve(self, keys=keys)
+
+        def is_lasting(key: bytes) -> bool:
+            return not key.startswith(prefixes) and is_wanted(key)
+
+        return evolve(self, keys=Keys(self.keys.key, self.keys.range_end, is_lasting))
 
 
 def of_key(layout: Layout, key: bytes) -> Scope:

@@ -6,7 +6,6 @@ request, with real signatures, to any of them at any time. TLS and the members' 
 
 import json
 from collections.abc import Callable
-from functools import partial
 from http import HTTPStatus
 from types import SimpleNamespace
 from typing import Final, cast
@@ -59,7 +58,12 @@ class JoinsFuzzer(TaskFuzzer):
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        files = SimpleNamespace(authority=partial(Authority, "certificate", _KEYS[0]))
+        authority = Authority("certificate", _KEYS[0])
+
+        def read(*_: object) -> Authority:
+            return authority
+
+        files = SimpleNamespace(authority=read, read=read)
         secrets = SimpleNamespace(token_hex=self.token_hex, randbits=self.chance.getrandbits)
         for name, value in (
             ("time", self.wall), ("secrets", secrets), ("Keeper", _Keeper),

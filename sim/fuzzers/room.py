@@ -89,7 +89,7 @@ class RoomFuzzer(CoreFuzzer):
         same("the refusal", answer, None if fits else NO_SPACE)
         self._decide(loses=False)
         if fits and not had_alarm:
-            same("alarms after a write that fits", self.state.alarms, set())
+            same("alarms after a write that fits", sorted(self.state.alarms), [])
             assert self.state.resident_bytes < _QUOTA_BYTES, "it is over its quota"
 
     def _put_elsewhere(self) -> None:
@@ -97,7 +97,7 @@ class RoomFuzzer(CoreFuzzer):
         self.apply(self._drawn_put())
         self._decide(loses=False)
         if self._compacts and not had_alarm and free_bytes(self.node) > 0:
-            same("alarms while history fills the quota", self.state.alarms, set())
+            same("alarms while history fills the quota", sorted(self.state.alarms), [])
             assert self.state.resident_bytes < _QUOTA_BYTES, "it stays over its quota"
 
     def _delete(self) -> None:

@@ -133,7 +133,7 @@ class Options:
     @property
     def limit_pairs(self) -> tuple[tuple[str, str], ...]:
         """The prefix and the size of each of `limits`."""
-        return tuple(each.rpartition("=")[::2] for each in self.limits)
+        return tuple((e[0], e[2]) for e in (each.rpartition("=") for each in self.limits))
 
 
 @frozen

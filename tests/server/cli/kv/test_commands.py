@@ -162,7 +162,7 @@ def test_a_watch_of_a_compacted_revision_says_where_the_history_begins(trine, me
         ("get a --order=up", 4, '--order cannot be "UP": write ASCEND or DESCEND'),
         ("get a --dial-timeout=0s", 1, '"0s" is not above zero'),
         ("--debug get a", 1, "No such option"),
-        ("get a -w table", 4, "write simple, json or fields"),
+        ("get a -w table", 4, "write simple, json, fields or yaml"),
         ("get a --min-mod-rev=3 --max-mod-rev=2", 4, "so no key can match"),
         ("get a --insecure-skip-tls-verify", 4, "give the members' authority as --cacert"),
         ("get a --cacert=absent.crt", 128, "'absent.crt' does not exist"),
