@@ -63,7 +63,9 @@ class Authority:
         new = self.create(self.key, now_s)
         if read_certificate(new.certificate).name != read_certificate(self.certificate).name:
             raise TrustError("Trine did not make this authority: renew it with the tool that did")
-        return new
+        # An operator may have appended further authorities to its file.
+        _, _, others = self.certificate.partition("-----END CERTIFICATE-----")
+        return type(self)(new.certificate + others.lstrip(), self.key)
 
     def issue(
         self, name: str, key: PublicKey, hosts: Collection[str], now_s: float, ttl_s: int = YEAR_S

@@ -9,7 +9,7 @@ import pytest
 
 from net.disk import RealDisk
 from net.transport.tls import ServerTls, TlsOptions
-from server.trust.authority import YEAR_S, read_certificate
+from server.trust.authority import YEAR_S, Authority as Own, new_key, read_certificate
 from server.trust.founding import found, write_for_flags
 from server.trust.key_files import KeyFiles
 from tests.support.certificates import Authority
@@ -67,3 +67,10 @@ def test_the_authority_of_another_tool_is_left_as_it_is(tmp_path):
     told = trine("certs", "files", "a=127.0.0.1", f"--out={tmp_path}", "--authority")
     assert (told.code, "Trine did not make this authority" in told.err) == (1, True)
     assert {path: path.read_text() for path in before} == before
+
+
+def test_new_dates_keep_the_other_authorities_of_the_file() -> None:
+    own, other = Own.create(new_key(), 1e9), Own.create(new_key(), 1e9)
+    renewed = Own.of(own.certificate + other.certificate, own.key).renewed(2e9)
+    assert renewed.certificate.endswith(other.certificate)
+    assert own.certificate not in renewed.certificate
