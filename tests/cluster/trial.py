@@ -242,6 +242,7 @@ def under_load(
             member.start(wait=False)
         for member in trial.cluster.members:
             member.wait_ready()
+        trial.cluster.wait_whole()
         trial.connections = [BlockingClient(member.endpoint) for member in trial.cluster.members]
         trial.leader()
         for number, connection in enumerate(trial.connections):

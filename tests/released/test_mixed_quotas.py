@@ -23,6 +23,7 @@ def test_an_older_member_enforces_no_limit_and_keeps_the_same_data(
     except AbsentError as error:
         pytest.skip(str(error))
     with running(cluster):
+        cluster.wait_whole()
         cluster.ctl(cluster.leader(), "move-leader", f"{cluster.status(new)['id']:x}")
         assert trine("quota", "set", "/a/", "1KiB", f"--endpoints={new.endpoint}").code == 0
         outcomes = [put(old, "/a/1", 1_000), put(new, "/a/1"), put(old, "/a/2"), put(new, "/a/3")]

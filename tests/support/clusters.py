@@ -5,7 +5,9 @@ import subprocess
 import time
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager
+from http.client import HTTPException
 from pathlib import Path
+from urllib.request import urlopen
 
 from attrs import define, field
 
@@ -81,6 +83,31 @@ class Cluster:
         for member in self.members:
             member.wait_ready()
         self.leader()
+
+    def wait_whole(self) -> None:
+        """Wait until all members of a mixed cluster vote and are healthy, and stay so for a second.
+
+        Release 0.1.1 may turn away a founder that comes late, which then joins anew.
+        """
+        if len({member.checkout for member in self.members}) == 1:
+            return
+        until, since = time.monotonic() + PATIENCE_S, time.monotonic()
+        while time.monotonic() < since + 1:
+            assert time.monotonic() < until, "the mixed cluster does not become whole"
+            if not self._is_whole():
+                since = time.monotonic()
+            time.sleep(LOOK_S)
+
+    def _is_whole(self) -> bool:
+        try:
+            for member, port in zip(self.members, self.peer_ports, strict=True):
+                member.get("/health", 5)
+                with urlopen(f"http://127.0.0.1:{port}/control/cluster", timeout=5) as page:
+                    if any(each.get("isLearner") for each in json.load(page)["members"]):
+                        return False
+        except (OSError, HTTPException):
+            return False
+        return True
 
     def kill(self) -> None:
         """Kill all running members."""
