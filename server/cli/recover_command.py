@@ -40,7 +40,7 @@ from server.process.disaster_recovery import (
     rebuild,
 )
 from server.process.neighbours import bar_etcd
-from server.process.raising import Raised, Raising, read_note, write_note
+from server.process.raising import NEVER, Raised, Raising, note_of, read_note, write_note
 from server.process.recover import RefusedToStartError
 
 
@@ -124,7 +124,7 @@ def _recover(
     held = holding(places)
     own = _member(held, peer_urls)
     if _is_default("bump_revision") and bump_revision:
-        raising = Raising(earlier=read_note(places.data), is_alone=True)
+        raising = Raising(earlier=_earlier(places.data), is_alone=True)
         bump_revision = raising(held.revision) - held.revision
     for line in told(places, held, own, bump_revision):
         say(line)
@@ -156,6 +156,19 @@ def _recover(
 def _tell_if_unbarred(places: Places) -> None:
     if problem := bar_etcd(places.data):
         tell("recover", problem)
+
+
+def _earlier(directory: str) -> Raised:
+    """Return the last raise at this place. Root may have noted it, and this is another user."""
+    try:
+        return read_note(directory)
+    except StoreError:
+        tell(
+            "recover",
+            f"Cannot read {note_of(directory)}. If this directory is a copy from before the last "
+            "restore or recovery, give a larger --bump-revision: else the revision may go back.",
+        )
+        return NEVER
 
 
 def _is_default(option: str) -> bool:

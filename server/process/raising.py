@@ -122,8 +122,6 @@ def write_note(data_dir: str, raised: Raised) -> str | None:
         )
     try:
         replace_file(folder, name, f"{json.dumps({'format': 1, **asdict(raised)})}\n")
-        # It tells no secret, and root restores where the member's user recovers.
-        os.chmod(path, 0o644)
     except OSError as fault:
         return (
             f"Cannot write {path} ({fault.strerror}). If you restore again, give --raise-to now: "
