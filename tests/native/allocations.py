@@ -1,6 +1,7 @@
 """Makes each allocation of each native function fail in turn, with CPython's `_testcapi`."""
 
 import _testcapi
+import gc
 from array import array
 from collections.abc import Callable
 from itertools import count
@@ -112,6 +113,7 @@ def fail_each_allocation() -> dict[str, int]:
 
 
 def _fails(function: Callable, arguments: tuple, nth: int) -> bool:
+    gc.disable()  # The allocation must not fail in a callback of the collector.
     _testcapi.set_nomemory(nth, nth + 1)
     try:
         function(*arguments)
@@ -119,4 +121,5 @@ def _fails(function: Callable, arguments: tuple, nth: int) -> bool:
         return True
     finally:
         _testcapi.remove_mem_hooks()
+        gc.enable()
     return False

@@ -71,6 +71,8 @@ def test_a_restore_after_a_recovery_and_a_recovery_of_an_old_copy_rise_too(tmp_p
     (tmp_path / "copy").rename(data)
     assert "at revision 2000000001." in trine("recover", str(data), "--yes").out
     assert revision_of(restore(tmp_path, "d")) == 3_000_000_001
+    with running(member(data)):
+        pass
     (tmp_path / "d.restored").write_text("")
     told = trine("recover", str(data), "--yes")
     assert (told.code, f"Cannot read {data}.restored." in told.err) == (0, True)
