@@ -93,6 +93,15 @@ def watches() -> list[Cell]:
     return cells
 
 
+def cached_gets() -> list[Cell]:
+    """Return the GETs of kube-apiserver 1.38 beside 500 updates a second: paced, and 16 loops."""
+    mix: dict[str, object] = {"value": 2048, "connections": 4, "writes": 500}
+    return [
+        Cell(name="get-follower/2048/paced", mode="cached-get", options=mix | {"rate": 1000}),
+        Cell(name="get-follower/2048/4x4", mode="cached-get", options=mix | {"streams": 4}),
+    ]
+
+
 def leases() -> list[Cell]:
     options = {"connections": 16, "streams": 16}
     return [Cell(name="lease/0/16x16", mode="lease", options=options, heavy=True)]

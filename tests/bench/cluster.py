@@ -16,13 +16,15 @@ import click
 
 from jepsen.environment.ports import free_ports
 from tests.bench.behind import catch_up, install
-from tests.bench.cells import Cell, chosen, closed_loops, prefix_of
+from tests.bench.cells import Cell, cached_gets, chosen, closed_loops, prefix_of
 from tests.bench.generator import Generator, GeneratorFailed
 from tests.bench.run import Bench, Settings, run_command, say, shared_options
-from tests.bench.servers import Kind, Place, Server, settle_all
+from tests.bench.servers import Certificate, Kind, Place, Server, make_certificate, settle_all
 
 SIZE = 3
 VALUE = 512
+POD_VALUE = 2048
+"""Updates are also measured with values of this size."""
 SHAPES = ("1x1", "16x16", "64x4")
 ON_FOLLOWERS = ("range", "put")
 ELECTED_S = 30.0
@@ -36,17 +38,15 @@ class Company:
     members: Sequence[Server]
 
     @staticmethod
-    def of(kind: Kind, home: Path) -> "Company":
-        """Return three members on free ports, not yet started."""
+    def of(kind: Kind, home: Path, certificate: Certificate | None = None) -> "Company":
+        """Return three members on free ports, not yet started; with TLS on both ports, or none."""
         ports = free_ports(2 * SIZE)
         peers = {f"m{number}": ports[SIZE + number] for number in range(SIZE)}
-        members = [
-            Server(
-                kind, Place(home / f"{kind.name}-{name}", ports[number], port, None, name, peers)
-            )
+        places = [
+            Place(home / f"{kind.name}-{name}", ports[number], port, certificate, name, peers)
             for number, (name, port) in enumerate(peers.items())
         ]
-        return Company(kind.name, members)
+        return Company(kind.name, [Server(kind, place) for place in places])
 
     def start(self, generator: Generator) -> None:
         """Start all, and wait until each serves."""
@@ -123,20 +123,24 @@ def cells(keys: int, leads: bool) -> list[Cell]:
     found: list[Cell] = []
     for cell in closed_loops(keys):
         operation, value, shape = cell.name.split("/")
-        if int(value) != VALUE or shape not in SHAPES:
+        sizes = (VALUE, POD_VALUE) if operation == "update" else (VALUE,)
+        if int(value) not in sizes or shape not in SHAPES:
             continue
         if leads:
             found.append(cell)
         elif operation in ON_FOLLOWERS:
             found.append(attrs.evolve(cell, name=f"{operation}-follower/{value}/{shape}"))
-    return found
+    return found if leads else found + cached_gets()
 
 
 @contextmanager
-def serving(settings: Settings, generator: Generator) -> Yields[list[Company]]:
+def serving(
+    settings: Settings, generator: Generator, *, tls: bool = False
+) -> Yields[list[Company]]:
     """Start all clusters, and stop them after the body."""
     settings.directory.mkdir(parents=True, exist_ok=True)
-    companies = [Company.of(kind, settings.directory) for kind in settings.kinds]
+    certificate = make_certificate(settings.directory) if tls else None
+    companies = [Company.of(kind, settings.directory, certificate) for kind in settings.kinds]
     try:
         for company in companies:
             company.start(generator)
@@ -155,25 +159,37 @@ class Far:
     snapshot_mib: int
 
 
-def measure(bench: Bench, far: Far) -> None:
-    """Measure all rows, and then the members that have to catch up."""
+def measure_cells(bench: Bench, *, tls: bool) -> None:
+    """Measure the selected rows on fresh clusters."""
     settings, generator = bench.settings, bench.generator
-    with serving(settings, generator) as companies:
-        selected = {
-            leads: chosen(cells(settings.keys, leads), settings.patterns) for leads in (True, False)
-        }
-        if any(selected.values()):
+    selected = {
+        leads: chosen(cells(settings.keys, leads), settings.patterns) for leads in (True, False)
+    }
+    if not any(selected.values()):
+        return
+    prefixes = {cell.options.get("prefix") for rows in selected.values() for cell in rows}
+    with serving(settings, generator, tls=tls) as companies:
+        for value in (each for each in (VALUE, POD_VALUE) if prefix_of(each) in prefixes):
             for company in companies:
-                population = {"prefix": prefix_of(VALUE), "keys": settings.keys, "value": VALUE}
+                population = {"prefix": prefix_of(value), "keys": settings.keys, "value": value}
                 generator.run("preload", **company.leader().target, **population)
-                say(f"{company.name}: preloaded {settings.keys} x {VALUE} B")
+                say(f"{company.name}: preloaded {settings.keys} x {value} B")
         for leads, rows in selected.items():
             bench.cells([Seat(company, leads) for company in companies], rows)
         for company in companies:
-            bench.note("leaders seen in all cells", company.name, company.elections())
-        for company in companies:
-            if far.writes:
-                catch_up(bench, company.leader(), company.follower(), writes=far.writes)
+            what = f"leaders seen in all cells{' with TLS' if tls else ''}"
+            bench.note(what, company.name, company.elections())
+
+
+def measure(bench: Bench, far: Far) -> None:
+    """Measure all rows, and then the members that have to catch up."""
+    settings, generator = bench.settings, bench.generator
+    for tls in (False, True):
+        if settings.tls in ("both", "on" if tls else "off"):
+            measure_cells(bench, tls=tls)
+    for kind in settings.kinds if far.writes else ():
+        with serving(attrs.evolve(settings, kinds=[kind]), generator) as (company,):
+            catch_up(bench, company.leader(), company.follower(), writes=far.writes)
     for kind in settings.kinds if far.snapshot_mib else ():
         with serving(attrs.evolve(settings, kinds=[kind]), generator) as (company,):
             install(bench, company.leader(), company.follower(), mib=far.snapshot_mib)
@@ -183,10 +199,11 @@ def measure(bench: Bench, far: Far) -> None:
 @shared_options(20_000, "bench-results/cluster")
 @click.option("--behind", default=100_000, help="writes that a stopped follower misses, or 0")
 @click.option("--snapshot-mib", default=100, help="size of a store sent whole; acceptance: 1024")
+@click.option("--tls", default="off", type=click.Choice(["off", "on", "both"]), help="both ports")
 def main(**given: Any) -> None:
     """Measure three members of Trine against three of etcd: one machine, one disk, one run."""
     far = Far(given["behind"], given["snapshot_mib"])
-    population = f"{SIZE} members each, {given['keys']} keys of {VALUE} B"
+    population = f"{SIZE} members each, {given['keys']} keys of each value size"
     run_command(given, lambda bench: measure(bench, far), population=population)
 
 

@@ -7,10 +7,12 @@
 // MODE   preload | range | put | create | update | list | lease     closed loops
 //        pods | stream | grants                                     the same, for large.py
 //        watch | idle                                               watch streams
+//        cached-get                                                 GETs from a watch cache
 //        clear                                                      delete what `create` made
 //        first                                                      until the first answer
 //        fdatasync                                                  the disk alone
 //        sink                                                       a server that does nothing
+#include "load/cached_get.hh"
 #include "load/closed_loop.hh"
 #include "load/large.hh"
 #include "load/sink.hh"
@@ -75,6 +77,25 @@ Line watch(Options &o) {
   o.refuse_unknown();
   Pool pool(plan.window);
   return FanOut(plan, pool, prefix).run();
+}
+
+Line cached_get(Options &o) {
+  CachedGetPlan plan;
+  plan.to = o.address();
+  plan.prefix = o.text("prefix", "/registry/cached/");
+  plan.resources = std::max(1u, uint32_t(o.number("connections", 4)));
+  plan.streams = uint32_t(o.number("streams", 4));
+  plan.keys = uint32_t(o.number("keys", 1000));
+  plan.warmup_s = o.number("warmup", 0.5);
+  plan.seconds = o.number("seconds", 5);
+  plan.rate = o.number("rate", 0);
+  plan.writes = o.number("writes", 500);
+  plan.value = size_t(o.number("value", 2048));
+  plan.server_pids = o.numbers("pid");
+  o.refuse_unknown();
+  Pool pool(4 << 20);
+  Caller caller(pool, plan.to);
+  return CachedGets(plan, pool, caller).run();
 }
 
 // Ask for one key until it is there; the moment is on the clock Python calls time.monotonic.
@@ -173,6 +194,8 @@ int run(int argc, char **argv) {
     const Address to = o.address();
     const auto connections = uint32_t(o.number("connections", 50));
     Idle().run(to, connections, uint32_t(o.number("streams", 5000)));
+  } else if (mode == "cached-get") {
+    cached_get(o).print();
   } else {
     (mode == "watch"       ? watch(o)
      : mode == "clear"     ? clear(o)

@@ -57,9 +57,11 @@ class Place:
     @property
     def flags(self) -> list[str]:
         """Return the flags for both servers: those of a kubeadm member, alone or in a cluster."""
-        peer = f"http://127.0.0.1:{self.peer_port}"
+        peers_certificate = self.certificate if self.cluster else None
+        host = f"http{'s' if peers_certificate else ''}://127.0.0.1"
+        peer = f"{host}:{self.peer_port}"
         ports = self.cluster or {self.name: self.peer_port}
-        initial = ",".join(f"{name}=http://127.0.0.1:{port}" for name, port in ports.items())
+        initial = ",".join(f"{name}={host}:{port}" for name, port in ports.items())
         flags = [f"--data-dir={self.directory}", f"--listen-client-urls={self.client_url}"]
         flags += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
         flags += [f"--name={self.name}", f"--initial-cluster={initial}", "--snapshot-count=10000"]
@@ -68,6 +70,10 @@ class Place:
         if self.certificate:
             flags += [f"--cert-file={self.certificate.certificate}"]
             flags += [f"--key-file={self.certificate.key}"]
+        if peers_certificate:
+            flags += [f"--peer-cert-file={peers_certificate.certificate}"]
+            flags += [f"--peer-key-file={peers_certificate.key}", "--peer-client-cert-auth=true"]
+            flags += [f"--peer-trusted-ca-file={peers_certificate.certificate}"]
         return flags
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from tests.bench.cells import chosen
 from tests.bench.cluster import Company, Seat, cells
-from tests.bench.servers import Place, metric, trine
+from tests.bench.servers import Certificate, Place, metric, trine
 
 
 def test_each_member_is_told_of_all_three(tmp_path: Path) -> None:
@@ -20,6 +20,13 @@ def test_each_member_is_told_of_all_three(tmp_path: Path) -> None:
     assert len({member.place.directory for member in company.members}) == 3
 
 
+def test_with_a_certificate_members_speak_tls_on_both_ports(tmp_path: Path) -> None:
+    company = Company.of(trine(), tmp_path, Certificate(tmp_path / "crt", tmp_path / "key"))
+    flags = company.members[0].place.flags
+    assert not [flag for flag in flags if "http://" in flag]
+    assert "--peer-client-cert-auth=true" in flags
+
+
 def test_a_member_alone_is_its_own_initial_cluster(tmp_path: Path) -> None:
     flags = Place(directory=tmp_path, client_port=1, peer_port=2).flags
     assert "--initial-cluster=default=http://127.0.0.1:2" in flags
@@ -30,7 +37,7 @@ def test_followers_are_asked_to_read_and_to_pass_on() -> None:
         f"{operation}-follower/512/{shape}"
         for operation in ("range", "put")
         for shape in ("1x1", "16x16", "64x4")
-    ]
+    ] + ["get-follower/2048/paced", "get-follower/2048/4x4"]
 
 
 def test_leaders_are_asked_everything() -> None:

@@ -4,8 +4,31 @@
 
 #include <deque>
 #include <iostream>
+#include <optional>
 
 #include "workloads.hh"
+
+// Wakes a pool's `turn` so many times a second.
+class Timer {
+ public:
+  Timer(Pool &pool, double rate) : fd_(timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK)) {
+    itimerspec every{};
+    every.it_interval.tv_nsec = every.it_value.tv_nsec = std::min(long(1e9 / rate), 999999999L);
+    timerfd_settime(fd_, 0, &every, nullptr);
+    pool.watch(fd_);
+  }
+  ~Timer() { close(fd_); }
+  Timer(const Timer &) = delete;
+
+  void drain() {
+    uint64_t ticks;
+    while (read(fd_, &ticks, sizeof ticks) > 0) {
+    }
+  }
+
+ private:
+  int fd_;
+};
 
 struct WatchPlan {
   Address to;
@@ -34,7 +57,8 @@ class FanOut : public http2::Receiver {
       link.send(s, message::watch_request(keys_.prefix, keys_.end(), 0, plan_.prev_kv), false);
     }
     wait_for([&] { return created_ == plan_.streams; }, "watches created");
-    const int timer = plan_.rate > 0 ? start_timer() : -1;
+    std::optional<Timer> timer;
+    if (plan_.rate > 0) timer.emplace(pool_, plan_.rate);
     const uint64_t warm = clock_ns() + uint64_t(plan_.warmup_s * 1e9);
     const uint64_t end = warm + uint64_t(plan_.seconds * 1e9);
     for (uint64_t now = clock_ns(); now < end; now = clock_ns()) {
@@ -44,13 +68,12 @@ class FanOut : public http2::Receiver {
       }
       write(now);
       pool_.turn(plan_.rate > 0 ? 100 : 1);
-      if (timer >= 0) drain(timer);
+      if (timer) timer->drain();
     }
     window_.close(plan_.server_pids);
     measuring_ = false;
     const uint64_t patience = clock_ns() + 20000000000u;
     while ((delivered_ < written_ || acked_ < written_) && clock_ns() < patience) pool_.turn(100);
-    if (timer >= 0) close(timer);
     return report();
   }
 
@@ -127,22 +150,6 @@ class FanOut : public http2::Receiver {
     writer_->send(writer_->open(path::put, kWriter, {}, false), request_, true);
     left_.push_back(plan_.streams);
     written_++;
-  }
-
-  int start_timer() {
-    const int fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK);
-    itimerspec every{};
-    every.it_interval.tv_nsec = every.it_value.tv_nsec =
-        std::min(long(1e9 / plan_.rate), 999999999L);
-    timerfd_settime(fd, 0, &every, nullptr);
-    pool_.watch(fd);
-    return fd;
-  }
-
-  static void drain(int timer) {
-    uint64_t ticks;
-    while (read(timer, &ticks, sizeof ticks) > 0) {
-    }
   }
 
   template <typename Done>
