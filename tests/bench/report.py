@@ -107,6 +107,7 @@ def whole_text(results: Results) -> str:
         if row.errors
     ]
     parts = [facts, text(table(results)), text(singles_table(results)), "\n".join(wrong)]
+    parts.append("\n".join(results.conclusions))
     return "\n\n".join(part for part in parts if part) + "\n"
 
 

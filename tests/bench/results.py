@@ -69,6 +69,7 @@ class Results:
     facts: Mapping[str, str]
     rows: Sequence[Row]
     singles: Mapping[str, Mapping[str, float]]  # measurement -> server -> value
+    conclusions: Sequence[str] = attrs.field(factory=list[str])
 
     def save(self, path: Path) -> None:
         path.write_text(json.dumps(attrs.asdict(self), indent=1) + "\n")
@@ -77,7 +78,7 @@ class Results:
     def load(path: Path) -> "Results":
         given = json.loads(path.read_text())
         rows = [Row(**row) for row in given["rows"]]
-        return Results(facts=given["facts"], rows=rows, singles=given["singles"])
+        return Results(**given | {"rows": rows})
 
     def servers(self) -> list[str]:
         """Return the servers in the order they were first measured: the peer, then Trine."""

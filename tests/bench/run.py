@@ -74,6 +74,8 @@ class Bench:
     rows: list[Row] = attrs.field(factory=list[Row])
     singles: dict[str, dict[str, float]] = attrs.field(factory=dict[str, dict[str, float]])
     failures: list[str] = attrs.field(factory=list[str])
+    conclusions: list[str] = attrs.field(factory=list[str])
+    """Lines for the end of the report."""
 
     def note(self, measurement: str, server: str, value: float) -> None:
         """Keep a single measurement."""
@@ -170,10 +172,18 @@ class Bench:
             for cell in cells
             for server in servers
         ]
-        begun = time.monotonic()
-        for done, (turn, cell, server) in enumerate(turns, start=1):
+
+        def settle() -> None:
             for each in servers:
                 each.settle(patience_s=60)
+
+        self.turns(turns, settle)
+
+    def turns(self, turns: Sequence[tuple[int, Cell, Asked]], settle: Callable[[], None]) -> None:
+        """Measure these cells on these servers, each after `settle`; the number is the round."""
+        begun = time.monotonic()
+        for done, (turn, cell, server) in enumerate(turns, start=1):
+            settle()
             try:
                 row = self.measure(cell, server, turn)
             except GeneratorFailed as error:
@@ -336,7 +346,9 @@ def reported(
     if bench.failures:
         told["FAILED"] = "; ".join(bench.failures)
     rows = [bench.with_syncs(row) for row in bench.rows]
-    write_all(Results(facts=told, rows=rows, singles=bench.singles), out)
+    write_all(
+        Results(facts=told, rows=rows, singles=bench.singles, conclusions=bench.conclusions), out
+    )
     return not bench.failures and not any(row.errors for row in bench.rows)
 
 

@@ -45,6 +45,8 @@ class Options {
     a.ca = text("ca", "");
     a.port = text("port", "2379");
     a.host = text("host", a.ca.empty() ? "127.0.0.1" : "localhost");
+    a.token = text("token", "");
+    a.root_token = text("root-token", a.token);
     return a;
   }
 
@@ -139,7 +141,7 @@ inline const hpack::Constant keepalive{":path", "/etcdserverpb.Lease/LeaseKeepAl
 // One unary call at a time, on a connection of its own.
 class Caller : public http2::Receiver {
  public:
-  Caller(Pool &pool, const Address &to) : pool_(pool), link_(pool.add(to, *this)) {}
+  Caller(Pool &pool, const Address &to) : pool_(pool), link_(pool.add(to.as_root(), *this)) {}
 
   std::string call(const hpack::Constant &method, std::string_view request) {
     start(method, request);

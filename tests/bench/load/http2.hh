@@ -63,7 +63,8 @@ class Connection {
  public:
   Connection(const Address &to, Receiver &receiver, uint32_t window)
       : index(0), socket_(to), to_(receiver), ours_(window), tls_(!to.ca.empty()),
-        authority_(":authority", to.host + ":" + to.port) {
+        authority_(":authority", to.host + ":" + to.port), token_("token", to.token),
+        has_token_(!to.token.empty()) {
     out_ = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     put_frame(out_, 12, SETTINGS, 0, 0);
     out_.append("\0\2\0\0\0\0\0\4", 8);  // ENABLE_PUSH 0, INITIAL_WINDOW_SIZE
@@ -100,6 +101,7 @@ class Connection {
     encoder_.put(block_, h.agent);
     encoder_.put(block_, h.te);
     if (!timeout.empty()) encoder_.put_changing(block_, h.timeout, timeout);
+    if (has_token_) encoder_.put(block_, token_);
     encoder_.put(block_, h.api);
     if (leader) encoder_.put(block_, h.leader);
     put_frame(out_, block_.size(), HEADERS, END_HEADERS, s.id);
@@ -343,7 +345,8 @@ class Connection {
   Receiver &to_;
   const uint32_t ours_;
   const bool tls_;
-  hpack::Constant authority_;
+  hpack::Constant authority_, token_;
+  bool has_token_;
   hpack::Encoder encoder_;
   hpack::Decoder decoder_;
   std::unordered_map<uint32_t, Stream> streams_;

@@ -24,6 +24,14 @@
 
 struct Address {
   std::string host = "127.0.0.1", port = "2379", ca;  // `ca` names a PEM file: speak TLS
+  // With users: the token of the load, and that of set-up and compactions.
+  std::string token, root_token;
+
+  Address as_root() const {
+    Address changed = *this;
+    changed.token = root_token;
+    return changed;
+  }
 };
 
 class Socket {
