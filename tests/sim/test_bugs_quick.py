@@ -4,13 +4,14 @@
 """
 
 import os
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Mapping
+from functools import cache
 from pathlib import Path
 
 import pytest
 from attrs import evolve
 
-from core.model.errors import Failure
 from net.native import twins
 from sim.batches.planted_gate import Hunt, hunts_of, row_of, run_gate, unexercised
 from sim.batches.runner import Worth
@@ -72,28 +73,26 @@ def test_every_class_that_no_bug_earns_is_earned_by_a_history_by_hand() -> None:
 @pytest.mark.parametrize("name", BUGS)
 def test_a_bug_is_gone_when_its_context_ends(name: str) -> None:
     twins.functions()  # The first bug of the native module would load it.
-    before = _patched()
+    spaces = _namespaces(len(sys.modules))
+    before = _held(spaces)
     with planted(name):
-        assert _patched() != before
-    assert _patched() == before
+        assert _held(spaces) != before
+    assert _held(spaces) == before
 
 
-def _patched() -> list[object]:
-    """Return everything that a bug may replace: the names in the product's modules and classes."""
-    import sys
+@cache
+def _namespaces(modules_loaded: int) -> list[Mapping[str, object]]:
+    """Return where a bug may replace something: the product's modules and their classes."""
+    found: list[Mapping[str, object]] = []
+    for name, module in list(sys.modules.items()):
+        if name.partition(".")[0] in ("core", "net", "server", "sim"):
+            classes = (each for each in vars(module).values() if isinstance(each, type))
+            found += [vars(module), *(vars(each) for each in classes if each.__module__ == name)]
+    return found
 
-    found: list[object] = []
-    for module_name in sorted(sys.modules):
-        if module_name.split(".")[0] not in ("core", "net", "server", "sim"):
-            continue
-        held = vars(sys.modules[module_name])
-        for name in sorted(held):
-            value = held[name]
-            if isinstance(value, type) and value.__module__ == module_name:
-                found += [vars(value)[each] for each in sorted(vars(value))]
-            elif callable(value) or name == "zlib" or isinstance(value, Failure | int):
-                found.append(value)
-    return [id(each) for each in found]
+
+def _held(spaces: list[Mapping[str, object]]) -> list[dict[str, object]]:
+    return [each.copy() for each in spaces]
 
 
 def test_an_unknown_bug_is_none() -> None:

@@ -162,6 +162,8 @@ def _opaque(row: bytes) -> bytes:
 
 def _unfiltered(kind: int, row: bytearray, above: bytes, step: int) -> bytes:
     """Undo one of PNG's five filters."""
+    if kind in (2, 4) and not any(row):
+        return above
     match kind:
         case 0:
             return bytes(row)
@@ -177,7 +179,8 @@ def _unfiltered(kind: int, row: bytearray, above: bytes, step: int) -> bytes:
         case _:
             for n in range(len(row)):
                 left, corner = (row[n - step], above[n - step]) if n >= step else (0, 0)
-                row[n] = (row[n] + _nearest(left, above[n], corner)) & 255
+                nearest = above[n] if left == corner else _nearest(left, above[n], corner)
+                row[n] = (row[n] + nearest) & 255
     return bytes(row)
 
 

@@ -20,7 +20,11 @@ class Source:
 
     path: str
     text: str
-    tree: ast.Module
+
+    @cached_property
+    def tree(self) -> ast.Module:
+        """Its syntax tree."""
+        return ast.parse(self.text, self.path)
 
     @cached_property
     def nodes(self) -> tuple[ast.AST, ...]:
@@ -52,6 +56,5 @@ def sources(only: str | None = None) -> tuple[Source, ...]:
     for file in sorted((CHECKOUT / only).rglob("*.py")):
         path = file.relative_to(CHECKOUT).as_posix()
         if not path.startswith(GENERATED):
-            text = file.read_text(encoding="utf-8")
-            found.append(Source(path, text, ast.parse(text, path)))
+            found.append(Source(path, file.read_text(encoding="utf-8")))
     return tuple(found)

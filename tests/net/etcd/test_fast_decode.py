@@ -44,12 +44,17 @@ def is_usual(command: Put | Txn) -> bool:
     return usual_puts([Proposed(ProposalId(1, 1), command)]) != [None]
 
 
+def typed(value: object) -> object:
+    """Return a value with the types of all its parts: equal tuples may be different commands."""
+    return type(value), tuple(map(typed, value)) if isinstance(value, tuple) else value
+
+
 def judge_put(message: bytes) -> bool:
     """Compare one message with protobuf; return whether the fast decoder read it."""
     found = decode_put(message)
     if found is None:
         return False
-    assert repr(found) == repr(decode.put_command(pb.PutRequest.FromString(message)))
+    assert typed(found) == typed(decode.put_command(pb.PutRequest.FromString(message)))
     assert check_put(found) is None
     assert is_usual(found)
     return True
@@ -60,7 +65,7 @@ def judge_txn(message: bytes) -> bool:
     found = decode_txn(message)
     if found is None:
         return False
-    assert repr(found) == repr(decode.txn_command(pb.TxnRequest.FromString(message)))
+    assert typed(found) == typed(decode.txn_command(pb.TxnRequest.FromString(message)))
     assert check_txn(found, 1) is None
     assert not is_readonly(found)
     (compare,), (write,), _ = found

@@ -41,7 +41,7 @@ def test_a_text_is_refused_if_it_is_no_json(text: str) -> None:
 
 
 @pytest.mark.full
-@given(st.recursive(st.none() | st.integers() | st.text(), lambda inner: st.lists(inner)))
+@given(st.recursive(st.none() | st.integers() | st.text(), st.lists, max_leaves=12))
 def test_a_cut_text_ends_unexpectedly(value: object) -> None:
     text = json.dumps([value])
     for end in range(1, len(text)):

@@ -26,7 +26,7 @@ def test_the_checkers_see_nothing_of_the_product() -> None:
         f"{source.path}: {name}"
         for source in sources()
         if source.path.startswith(JUDGES)
-        for node in ast.walk(ast.parse(source.text))
+        for node in source.nodes
         for name in _imported(node)
         if name.partition(".")[0] in ("core", "net", "server", "sim", "tests")
         and not name.startswith(ALLOWED)
