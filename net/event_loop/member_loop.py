@@ -19,7 +19,7 @@ from net.disk import DiskFull
 from net.event_loop.driver import Driver
 from net.event_loop.driver_io import DriverInput, Io, Job, JobDone, PeerMessage, Synced
 from net.event_loop.inbox import Inbox, JobRequest
-from net.event_loop.metric_updates import MetricUpdates
+from net.event_loop.metric_updates import MetricUpdates, OnLeader
 from net.event_loop.ports import Clients, Host, Peers
 from net.faultpoint import faultpoint
 from net.store.errors import StoreClosed, StoreDamaged
@@ -29,14 +29,20 @@ class MemberLoop:
     """Runs the turns of one member, from its start to its stop. `peers` is None if it is alone."""
 
     def __init__(
-        self, driver: Driver, host: Host, inbox: Inbox, clients: Clients, peers: Peers | None = None
+        self,
+        driver: Driver,
+        host: Host,
+        inbox: Inbox,
+        clients: Clients,
+        peers: Peers | None = None,
+        on_leader: OnLeader | None = None,
     ) -> None:
         self.driver = driver
         self.inbox = inbox
         self._host = host
         self._clients = clients
         self._peers = peers
-        self._metric_updates = MetricUpdates(driver, driver.metrics)
+        self._metric_updates = MetricUpdates(driver, driver.metrics, on_leader)
         self._synced_batch: int | None = None
         """A batch that was synced inline, and that the driver learns of in the next turn."""
         self._began_us = 0

@@ -4,7 +4,9 @@ The metrics of a request are updated where it is handled, and those of a turn in
 `net.event_loop.counting`. Its names are imported here for programs of release 0.1.0.
 """
 
+from collections.abc import Callable
 from time import time
+from typing import TypeAlias
 
 from core.model.answers import Answer, HashKvAnswer, RangeParts
 from core.mvcc.quota import Sizes, sizes
@@ -20,6 +22,8 @@ from net.observe.metrics import Histogram, Metrics
 
 SLICED = frozenset({RangeParts, HashKvAnswer})
 """Answers that are computed over several turns."""
+OnLeader: TypeAlias = Callable[[int, int, int], None]
+"""Gets the previous leader, the new one and the term. 0 is no leader."""
 
 
 def sizes_of(driver: Driver) -> Sizes:
@@ -38,9 +42,10 @@ def count_sliced(metrics: Metrics, answer: Answer, took_ms: int) -> None:
 class MetricUpdates:
     """Updates the metrics that are derived from state changes between two turns."""
 
-    def __init__(self, driver: Driver, metrics: Metrics) -> None:
+    def __init__(self, driver: Driver, metrics: Metrics, on_leader: OnLeader | None = None) -> None:
         self._driver = driver
         self._metrics = metrics
+        self._on_leader = on_leader
         self._compact_revision = driver.node.state.compact_revision
         self._leader = 0
         self._steps_us: dict[str, int] = {}
@@ -62,6 +67,8 @@ class MetricUpdates:
             self._metrics.backend_commit_us.observe(commits_us.popleft())
         leader = self._driver.engine.role.leader
         if leader != self._leader:
+            if self._on_leader is not None:
+                self._on_leader(self._leader, leader, self._driver.engine.role.term)
             self._leader = leader
             self._metrics.leader_changes_seen_total += bool(leader)
 

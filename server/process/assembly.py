@@ -35,6 +35,7 @@ from server.configuration.config import Config
 from server.http.endpoint import HttpEndpoint
 from server.process.departures import Departures
 from server.process.identity import member_id
+from server.process.leader_log import log_leader
 from server.process.member_view import ControlServices
 from server.process.monitor import MonitorRequests
 from server.process.platform import Platform
@@ -104,7 +105,8 @@ def assemble(
         now_us=platform.now_us, wake=sockets.wake, flush=lambda: reactor.flush(),
     )  # fmt: skip
     frontend = Frontend(driver, services, maintenance, port, handle)
-    loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers)
+    on_leader = None if peers is None else partial(log_leader, log, driver.node)
+    loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers, on_leader)
     reactor = Reactor(
         sockets, MemberApplication(loop, port, peers), log,
         now_ms=platform.now_ms, date=platform.date, boundary=boundary,

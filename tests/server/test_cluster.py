@@ -1,5 +1,6 @@
 """Three real members on loopback: they form, survive a lost leader, and catch up."""
 
+import json
 import os
 import socket
 import subprocess
@@ -145,6 +146,14 @@ def test_a_leader_that_stops_in_order_costs_no_election(tmp_path: Path, etcdctl:
         leader = cluster.leader()
         assert leader.stop() == 0
         assert put_until_it_works(cluster, "k", "v") < election_s
+        successor = cluster.leader()
+        status = cluster.status(successor)
+        lines = map(json.loads, successor.log_text().splitlines())
+        changes = [line for line in lines if line["msg"].endswith(" leader") and "term" in line]
+        ended = [each["previous-leader-name"] for each in changes if "previous-leader" in each]
+        assert ended[-1] == f"m{cluster.members.index(leader) + 1}"
+        told = changes[-1]["leader"], changes[-1]["term"]
+        assert told == (f"{status['id']:x}", status["term"])
 
 
 def test_members_prove_who_they_are_to_each_other(tmp_path: Path, etcdctl: Path) -> None:
