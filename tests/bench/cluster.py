@@ -15,7 +15,6 @@ import attrs
 import click
 
 from jepsen.environment.ports import free_ports
-from tests.bench.behind import catch_up, install
 from tests.bench.cells import Cell, cached_gets, chosen, closed_loops, prefix_of
 from tests.bench.generator import Generator, GeneratorFailed
 from tests.bench.run import Bench, Settings, run_command, say, shared_options
@@ -151,14 +150,6 @@ def serving(
             company.stop()
 
 
-@attrs.frozen
-class Far:
-    """How many writes a follower misses; 0 leaves that part out."""
-
-    writes: int
-    snapshot_mib: int
-
-
 def measure_cells(bench: Bench, *, tls: bool) -> None:
     """Measure the selected rows on fresh clusters."""
     settings, generator = bench.settings, bench.generator
@@ -181,30 +172,20 @@ def measure_cells(bench: Bench, *, tls: bool) -> None:
             bench.note(what, company.name, company.elections())
 
 
-def measure(bench: Bench, far: Far) -> None:
-    """Measure all rows, and then the members that have to catch up."""
-    settings, generator = bench.settings, bench.generator
+def measure(bench: Bench) -> None:
+    """Measure all rows, with and without TLS as the settings say."""
     for tls in (False, True):
-        if settings.tls in ("both", "on" if tls else "off"):
+        if bench.settings.tls in ("both", "on" if tls else "off"):
             measure_cells(bench, tls=tls)
-    for kind in settings.kinds if far.writes else ():
-        with serving(attrs.evolve(settings, kinds=[kind]), generator) as (company,):
-            catch_up(bench, company.leader(), company.follower(), writes=far.writes)
-    for kind in settings.kinds if far.snapshot_mib else ():
-        with serving(attrs.evolve(settings, kinds=[kind]), generator) as (company,):
-            install(bench, company.leader(), company.follower(), mib=far.snapshot_mib)
 
 
 @click.command(context_settings={"show_default": True})
 @shared_options(20_000, "bench-results/cluster")
-@click.option("--behind", default=100_000, help="writes that a stopped follower misses, or 0")
-@click.option("--snapshot-mib", default=100, help="size of a store sent whole; acceptance: 1024")
 @click.option("--tls", default="off", type=click.Choice(["off", "on", "both"]), help="both ports")
 def main(**given: Any) -> None:
     """Measure three members of Trine against three of etcd: one machine, one disk, one run."""
-    far = Far(given["behind"], given["snapshot_mib"])
     population = f"{SIZE} members each, {given['keys']} keys of each value size"
-    run_command(given, lambda bench: measure(bench, far), population=population)
+    run_command(given, measure, population=population)
 
 
 if __name__ == "__main__":

@@ -51,6 +51,15 @@ class Values {
     value_.append(noise_, made_ * 31 % 65536, size_ - 24);
     return value_;
   }
+  // Those of `next` overlap, so that a store full of them would compress to almost nothing.
+  const std::string &unrelated(uint64_t tag, uint64_t at_ns) {
+    next(tag, at_ns);
+    for (size_t i = 24; i + 8 <= size_; i += 8) {
+      const uint64_t n = scattered(UINT64_MAX);
+      memcpy(&value_[i], &n, 8);
+    }
+    return value_;
+  }
   bool match(std::string_view value, uint64_t tag) const {
     return value.size() == size_ && word(value, 2) == tag;
   }
@@ -114,7 +123,9 @@ struct Put : Workload {
   bool request(Lane &lane, uint32_t, std::string &out) override {
     if (once && turn == keys.count) return false;
     lane.key = once ? turn++ : scattered(keys.count);
-    message::put_request(out, keys.key(uint32_t(lane.key)), values.next(lane.key, clock_ns()));
+    const std::string &value =
+        once ? values.unrelated(lane.key, clock_ns()) : values.next(lane.key, clock_ns());
+    message::put_request(out, keys.key(uint32_t(lane.key)), value);
     return true;
   }
   const char *check(Lane &lane, std::string_view reply) override {
