@@ -9,9 +9,10 @@ application process that input, and writes each connection that has output:
 There is no task, future or channel per connection or request. `turn` is synchronous: the simulator
 calls it directly, and in production `run` calls it from one trio task.
 
-The share of one connection is bounded. Per turn, at most `RECV_BYTES` are read from it and
-`SEND_BYTES_MAX` written to it. At most `TAKE_BYTES` of its output are outside its codec. While its
-socket accepts no output and its codec holds more than `OUTPUT_BYTES_MAX`, nothing is read from it.
+The share of one connection is bounded. Per turn, at most `RECV_BYTES` are read from it
+(`MEMBER_RECV_BYTES` from a member) and `SEND_BYTES_MAX` written to it. At most `TAKE_BYTES` of its
+output are outside its codec. While its socket accepts no output and its codec holds more than
+`OUTPUT_BYTES_MAX`, nothing is read from it.
 Input that a codec leaves for the next turn (`has_more`) is processed there after all others.
 Reading ends early when the application `is_full`: the remaining connections come first in the next
 turn, which follows at once.
@@ -36,6 +37,8 @@ from net.transport.sockets import READ, WRITE, Link, Sockets
 RECV_BYTES: Final = 64 << 10
 """Limit of bytes read from one connection per turn. The most expensive input of this size takes
 the codec 2 ms."""
+MEMBER_RECV_BYTES: Final = 1 << 20
+"""The same limit for a member that has identified itself: a whole AppendEntries takes one turn."""
 TAKE_BYTES: Final = 256 << 10
 SEND_BYTES_MAX: Final = 1 << 20
 TURN_BYTES_MAX: Final = 4 << 20
@@ -98,6 +101,11 @@ class Connection:
         """When the connection has a deadline; 0 for never."""
         codec_ms = 0 if self.codec is None else self.codec.next_deadline_ms
         return 0 if self.is_closed else self.deadline_ms or codec_ms
+
+    @property
+    def is_member(self) -> bool:
+        """Whether the other end is a member whose greeting was accepted."""
+        return self.is_favoured and self.entrance is Entrance.PEER
 
     @property
     def entrance(self) -> Entrance:
@@ -306,6 +314,10 @@ class Reactor:
                 self._sweeps.expect(now_ms)
             if what != WRITE and not connection.is_closed:
                 size = self._boundary.run(connection, self._receive, connection, now_ms)
+                if size is not FAILED and size >= RECV_BYTES and connection.is_member:
+                    size = self._boundary.run(
+                        connection, self._receive_more, connection, size, now_ms
+                    )
                 if size is FAILED:
                     self._lost(connection, _INTERNAL_ERROR)
                     continue
@@ -404,6 +416,14 @@ class Reactor:
         else:
             self._sniff(connection, connection.first + data, now_ms)
         return len(data)
+
+    def _receive_more(self, connection: Connection, received: int, now_ms: int) -> int:
+        """Read on while a member's reads are full; return the bytes received from it in all."""
+        size = received
+        while size >= RECV_BYTES and received < MEMBER_RECV_BYTES and not connection.is_closed:
+            size = self._receive(connection, now_ms)
+            received += size
+        return received
 
     def _feed(self, connection: Connection, codec: Codec, data: bytes, now_ms: int) -> None:
         codec.feed(data, now_ms)

@@ -15,9 +15,12 @@ import socket
 import ssl
 import threading
 import time
+from array import array
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from fcntl import ioctl
+from termios import FIONREAD
 from typing import Final, Protocol
 
 import trio
@@ -52,6 +55,8 @@ p99 latency of the established connections."""
 UPKEEP_S: Final = 0.25
 """Longest delay after which `wait` notices an expired handshake or the end of an accept pause."""
 TLS_RECORD_BYTES: Final = 16384
+TLS_RECORDS_MAX: Final = 64
+"""Limit of records in one read of a link; each costs 5 us, however short it is."""
 
 _EXHAUSTED: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _OURS: Final = (errno.EBADF, errno.EFAULT, errno.EINVAL, errno.ENOTSOCK, errno.EOPNOTSUPP)
@@ -184,36 +189,60 @@ class PlainLink:
 class TlsLink(PlainLink):
     """A connection whose TLS handshake is complete."""
 
-    __slots__ = ("_tls",)
+    __slots__ = ("_failure", "_is_tcp", "_tls", "_unread")
 
     def __init__(self, owner: EpollSockets, sock: ssl.SSLSocket, peer: PeerInfo) -> None:
         super().__init__(owner, sock, peer)
         self._tls = sock
+        self._is_tcp = sock.family != socket.AF_UNIX
+        self._unread = array("i", [0])
+        """Where the kernel writes how many bytes wait in the socket."""
+        self._failure: OSError | None = None
+        """An error that came behind records: the next `recv` raises it."""
 
     def recv(self, size: int) -> bytes | None:
-        """Read until `size` is reached: OpenSSL returns one record (at most 16 KiB) per call."""
+        """Read the records that have arrived, until `size` or `TLS_RECORDS_MAX` is reached.
+
+        OpenSSL returns one record per call. A client's requests often come in a record each, and
+        must still share a turn.
+        """
+        if self._failure is not None:
+            raise self._failure
         pieces: list[bytes] = []
-        received = 0
         try:
-            while received < size:
-                piece = self._tls.recv(size)
+            while piece := self._tls.recv(TLS_RECORD_BYTES):
                 pieces.append(piece)
-                received += len(piece)
-                if len(piece) < TLS_RECORD_BYTES and not self._tls.pending():
+                size -= len(piece)
+                # A read that finds nothing costs five times this question.
+                ioctl(self.handle, FIONREAD, self._unread)
+                if not self._unread[0] or size <= 0 or len(pieces) >= TLS_RECORDS_MAX:
                     break
+            else:
+                self._stay_readable()
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
             if not pieces:
                 return None
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        except OSError as error:
+            if not pieces:
+                raise
+            self._failure = error
+            self._stay_readable()
+        return b"".join(pieces)
 
     def send(self, data: memoryview) -> int:
         """Send until a record does not fit: OpenSSL writes one record per call."""
-        sent = 0
+        size, sent = len(data), 0
+        # Without the cork, each record is a packet of its own, and wakes the receiver.
+        is_corked = size > 2 * TLS_RECORD_BYTES and self._is_tcp
+        if is_corked:
+            self._tls.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
         try:
-            while sent < len(data):
+            while sent < size:
                 sent += self._tls.send(data[sent:])
         except (ssl.SSLWantWriteError, ssl.SSLWantReadError):
             pass
+        if is_corked:
+            self._tls.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
         return sent
 
     def shutdown(self) -> None:
@@ -223,6 +252,11 @@ class TlsLink(PlainLink):
         with suppress(OSError):
             self._tls.unwrap()
         super().shutdown()
+
+    def _stay_readable(self) -> None:
+        """Make `poll` report the link again: its end was read, and is not passed on yet."""
+        with suppress(OSError):  # A connection that is reset is reported anyway.
+            socket.socket.shutdown(self._tls, socket.SHUT_RD)
 
 
 class EpollSockets:

@@ -1,7 +1,7 @@
 """The reactor's use of connections between members, without a network."""
 
 from net.transport.listen import PeerInfo, Role
-from net.transport.reactor import UNDECIDED_PEERS_MAX
+from net.transport.reactor import MEMBER_RECV_BYTES, RECV_BYTES, UNDECIDED_PEERS_MAX
 from tests.support.loopback import PREFACE, Echo, Stage
 
 PEER = PeerInfo("", Role.PEER, common_name="m1")
@@ -52,3 +52,12 @@ def test_a_stop_waits_for_clients_and_not_for_members() -> None:
     stage.settle()
     assert stage.reactor.is_over
     assert member.is_closed
+
+
+def test_a_turn_reads_more_of_a_member_than_of_a_client() -> None:
+    stage = Stage()
+    member, client = stage.connect(b"\0hello", peer=PEER), stage.connect(PREFACE + b"hello")
+    for link in (member, client):
+        link.inbox += [b"x" * RECV_BYTES] * 20
+    stage.reactor.turn(0.0)
+    assert [20 - len(member.inbox), 20 - len(client.inbox)] == [MEMBER_RECV_BYTES // RECV_BYTES, 1]
