@@ -75,6 +75,8 @@ def history(limit: int, show_secrets: bool, write_out: str, **options: Any) -> N
         entries = (entry_of(each, past, is_sum=False, shows_secrets=show_secrets) for each in found)
         if not _print(entries, scope.layout, write_out):
             after = _after(past, since)
+            if since is None and past.first > 1:
+                current.warn(current.beginning(past))
             fail(
                 "history",
                 f"there is no change of {scope.label} after revision {after}.{current.hint}",

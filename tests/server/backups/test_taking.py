@@ -3,9 +3,6 @@
 import json
 import os
 import socket
-import subprocess
-import sys
-import urllib.request
 from contextlib import closing
 from pathlib import Path
 from random import Random
@@ -13,16 +10,15 @@ from random import Random
 import pytest
 from attrs import evolve
 
-from jepsen.environment.ports import free_ports
 from net.backup import etcd_buckets
 from server.backups.destination import Directory, open_destination
 from server.backups.errors import BackupError
 from server.backups.taking import Order, store_copy, take
 from server.configuration.backups import Location, Retention
+from tests.support.buckets import CREDENTIALS, mock_s3
 from tests.support.command import Told, trine
 from tests.support.grown_stores import GrownStore
 from tests.support.stores import filled
-from tests.support.waiting import until
 
 
 @pytest.fixture
@@ -40,29 +36,15 @@ def order(tmp_path):
 
 @pytest.fixture(scope="module")
 def s3_endpoint():
-    (port,) = free_ports(1)
-    command = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
-    environment = {"AWS_EC2_METADATA_DISABLED": "true"}
-
-    def is_listening():
-        with socket.socket() as sock:
-            return sock.connect_ex(("127.0.0.1", port)) == 0
-
-    with subprocess.Popen(command, env=environment, stderr=subprocess.DEVNULL) as server:
-        try:
-            until(is_listening, "moto does not listen")
-            create = urllib.request.Request(f"http://127.0.0.1:{port}/bucket", method="PUT")
-            urllib.request.urlopen(create).close()
-            yield f"http://127.0.0.1:{port}"
-        finally:
-            server.kill()
+    with mock_s3() as endpoint:
+        yield endpoint
 
 
 @pytest.fixture
 def bucket(s3_endpoint, tmp_path, monkeypatch):
     monkeypatch.delenv("AWS_PROFILE", raising=False)
     file = tmp_path / "credentials"
-    file.write_text("[default]\naws_access_key_id = made-up\naws_secret_access_key = made-up\n")
+    file.write_text(CREDENTIALS)
     prefix = f"{os.urandom(4).hex()}/a b+ü"
     return Location(f"s3://bucket/{prefix}", s3_endpoint, credentials_file=str(file))
 

@@ -167,6 +167,7 @@ def test_after_a_restart_times_are_not_made_up_and_a_compaction_is_named(tmp_pat
         told = client("undo", "/k", "--yes")
         assert told.code == 1
         assert "before revision 3 (before TIME) is compacted; if there is an archive" in told.err
+        assert "is compacted; if there is an archive" in client("history", "/never").err
 
 
 def test_the_archive_has_what_a_compaction_and_a_restart_took(tmp_path):
