@@ -109,7 +109,7 @@ _CIPHER = {"net.encryption.cipher", "net.encryption.keys"}
 ISLANDS = {
     "net/encryption": {"net.disk"},
     "net/http2": {"net.transport.http1", "net.http2"},
-    "net/journal": {"core.model.ids", "net.disk", "net.journal", *_CIPHER},
+    "net/journal": {"core.model.crc32", "core.model.ids", "net.disk", "net.journal", *_CIPHER},
     "net/store": {"core.model.incremental", "net.disk", "net.store", *_CIPHER},
 }
 """Folders of the shell that know nothing of ours but this."""

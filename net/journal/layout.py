@@ -34,6 +34,7 @@ from typing import Final, NamedTuple
 
 import attrs
 
+from core.model.crc32 import crc32_of
 from core.model.ids import Index, MemberId, Term
 from net.encryption.keys import ENVELOPE_BYTES
 
@@ -215,7 +216,7 @@ def encode_batch(frames: Sequence[Frame], at: Position, chain: int, synced: Posi
         length = len(payload)
         fields = _FRAME.pack(length, frame.type, frame.term, frame.index)
         places.append((offset, seed))
-        seed = zlib.crc32(payload, zlib.crc32(fields, seed))
+        seed = crc32_of(payload, crc32_of(fields, seed))
         out += (_CRC.pack(seed), fields, payload, pad := _PADS[length & 7])
         offset += _FRAME_BYTES + length + len(pad)
     return Encoded(b"".join(out), places, seed)
@@ -287,7 +288,7 @@ def decode_frame(image: bytes, offset: int, seed: int) -> tuple[Frame, int, int]
     if end > len(image) or kind not in FRAME_TYPES:
         return None
     payload = image[start:end]
-    crc = zlib.crc32(payload, zlib.crc32(image[offset + 4 : start], seed))
+    crc = crc32_of(payload, crc32_of(image[offset + 4 : start], seed))
     if crc != int.from_bytes(image[offset : offset + 4], "little"):
         return None
     return Frame(kind, Term(term), Index(index), payload), offset + frame_bytes(length), crc

@@ -21,6 +21,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(put_version, 7)   \
   X(next_version, 5)  \
   X(totals_of, 2)     \
+  X(crc32_of, 2)      \
   X(versions_of, 1)   \
   X(tombstones, 3)    \
   X(delta_of, 4)      \
@@ -63,6 +64,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("core.model.codec", decode)            \
   X("core.model.codec", decode_pack)       \
   X("core.model.codec", encode)            \
+  X("core.model.crc32", crc32_of)          \
   X("core.model.records", next_version)    \
   X("core.model.records", put_version)     \
   X("core.model.records", row_hash_of)     \

@@ -26,6 +26,7 @@ HOMES: Final = {
     "put_version": "core.model.records",
     "next_version": "core.model.records",
     "totals_of": "core.mvcc.totals",
+    "crc32_of": "core.model.crc32",
     "versions_of": "core.mvcc.loading",
     "tombstones": "core.mvcc.tombstones",
     "delta_of": "core.mvcc.delta",

@@ -11,7 +11,8 @@ read with it, and processes each byte once however the stream is split.
 
 from collections.abc import Sequence
 from struct import Struct
-from zlib import crc32
+
+from core.model.crc32 import crc32_of
 
 _HEAD = Struct(">IBI")
 HEAD_BYTES = _HEAD.size
@@ -23,7 +24,7 @@ class FrameError(Exception):
 
 def framed(channel: int, body: bytes) -> bytes:
     """Return a whole frame."""
-    return _HEAD.pack(len(body), channel, crc32(body, channel)) + body
+    return _HEAD.pack(len(body), channel, crc32_of(body, channel)) + body
 
 
 class FrameReader:
@@ -72,7 +73,7 @@ class FrameReader:
                 self._needed = HEAD_BYTES + size
                 break
             body = data[begins:ends]
-            if crc32(body, channel) != checksum:
+            if crc32_of(body, channel) != checksum:
                 raise FrameError("a frame with a wrong checksum")
             frames.append((channel, body))
             self._now_max = self._bytes_max

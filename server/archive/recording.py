@@ -10,7 +10,7 @@ from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Sequence
 from itertools import accumulate
-from operator import attrgetter
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from core.auth import users
@@ -30,7 +30,7 @@ SEGMENT_BYTES: Final = 8 << 20
 MARKS_MAX: Final = 20_000
 SETTINGS_MAX: Final = 64
 
-_key, _mod, _value_size = map(attrgetter, ("key", "mod", "value_size"))
+_key, _mod, _value_size = map(itemgetter, map(Version._fields.index, ("key", "mod", "value_size")))
 
 
 class OvertakenError(Exception):

@@ -14,10 +14,9 @@ bytes. A file is one segment or several in a row, so merging files needs no keys
 Rule: pure. Any bytes give a segment or a `DamagedError`.
 """
 
-import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from operator import attrgetter
+from operator import itemgetter
 from struct import Struct, error as StructError
 from typing import Any, Final, NamedTuple, cast
 
@@ -26,6 +25,7 @@ from google.protobuf.message import DecodeError
 from lz4 import block as lz4_block
 
 from core.auth.users import Row
+from core.model.crc32 import crc32_of
 from core.model.records import Version, put_version, tombstone
 from core.mvcc.tail import LeaseEvent
 from net.encryption.cipher import Cipher
@@ -48,8 +48,13 @@ _RATIO_MAX: Final = 255
 """LZ4 compresses no better."""
 _LZ4: Final = cast("Any", lz4_block)  # It has no types.
 _LZ4_ERRORS: Final[tuple[type[Exception], ...]] = (_LZ4.LZ4BlockError, ValueError)
+_SAMPLES, _SAMPLE_BYTES = 8, 4 << 10
+_SAVED_PERCENT_MIN: Final = 12
+_SKIMMING: Final = 128
+"""LZ4's acceleration for bytes that do not compress: it still finds long repetitions."""
 
-_key, _framed = attrgetter("key"), attrgetter("framed")
+_key, _framed = (itemgetter(Version._fields.index(each)) for each in ("key", "framed"))
+"""By position, which costs half as much as by name."""
 
 
 class DamagedError(BackupError):
@@ -76,7 +81,10 @@ class Facts:
 def encode(
     header: Header, facts: Facts, changes: Sequence[Version], keyring: Keyring | None
 ) -> bytes:
-    """Return a segment; with a keyring an encrypted one. No Python code runs for each change."""
+    """Return a segment; with a keyring an encrypted one. No change may be a delta.
+
+    No Python code runs for each change.
+    """
     cuts = (
         part
         for each in (header.start, header.end)
@@ -85,7 +93,7 @@ def encode(
     head = _HEADER.pack(MAGIC, FORMAT, *header.timeline, *cuts, header.next_ms)
     keys = b"".join(dict.fromkeys(map(_key, changes)))
     plain = (_packed(facts), keys, b"".join(map(_framed, changes)))
-    parts: list[bytes] = [b"", *map(_LZ4.compress, plain)]
+    parts: list[bytes] = [b"", *map(_compressed, plain)]
     if keyring is not None:
         secret = keyring.new_file_key()
         cipher = Cipher(secret, keyring.random)
@@ -93,9 +101,9 @@ def encode(
         for part in (_FACTS, _KEYS, _CHANGES):
             parts[part] = cipher.encrypt(parts[part], head + bytes((part,)))
     head += _SIZES.pack(*map(len, parts))
-    checksum = zlib.crc32(head)
+    checksum = crc32_of(head, 0)
     for each in parts:
-        checksum = zlib.crc32(each, checksum)
+        checksum = crc32_of(each, checksum)
     return b"".join((head, checksum.to_bytes(4), *parts))
 
 
@@ -116,7 +124,7 @@ class Stored:
 
     def __init__(self, content: bytes) -> None:
         view = memoryview(content)
-        checksum = zlib.crc32(view[_BODY:], zlib.crc32(view[:CHECKSUM_AT]))
+        checksum = crc32_of(view[_BODY:], crc32_of(view[:CHECKSUM_AT], 0))
         if checksum != int.from_bytes(view[CHECKSUM_AT:_BODY]):
             raise DamagedError("its checksum is wrong")
         fields = _HEADER.unpack_from(content)[2:]
@@ -216,6 +224,17 @@ def _size_of(held: bytearray) -> int:
         raise DamagedError(f"it has format {version}, and this release reads {FORMAT}")
     size: int = sum(_SIZES.unpack_from(held, _HEADER.size))
     return _BODY + size
+
+
+def _compressed(plain: bytes) -> bytes:
+    """Return an LZ4 block. LZ4 searches longest where it finds least, as in encrypted values."""
+    acceleration, step = 1, len(plain) // _SAMPLES
+    if step >= 4 * _SAMPLE_BYTES:
+        sample = b"".join(plain[at * step : at * step + _SAMPLE_BYTES] for at in range(_SAMPLES))
+        if 100 * len(_LZ4.compress(sample)) > (100 - _SAVED_PERCENT_MIN) * len(sample):
+            acceleration = _SKIMMING
+    block: bytes = _LZ4.compress(plain, mode="fast", acceleration=acceleration)
+    return block
 
 
 def _packed(facts: Facts) -> bytes:

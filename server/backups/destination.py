@@ -5,12 +5,11 @@ Rule: a file under a backup's name is complete and durable.
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from io import BytesIO
+from functools import partial
 from pathlib import Path
-from shutil import copyfileobj
-from typing import BinaryIO, Final, Protocol
+from typing import Final, Protocol
 
 from server.backups.catalogue import UNVERIFIED, parse_name
 from server.configuration.atomic_files import sync_directory
@@ -71,12 +70,12 @@ class Directory:
 
     def put(self, path: str, name: str) -> None:
         with open(path, "rb") as source:
-            self._copy(source, name)
+            self._store(iter(partial(source.read, _PIECE_BYTES), b""), name)
 
     def write(self, name: str, content: bytes) -> None:
-        self._copy(BytesIO(content), name)
+        self._store((content,), name)
 
-    def _copy(self, source: BinaryIO, name: str) -> None:
+    def _store(self, pieces: Iterable[bytes], name: str) -> None:
         if missing := [each for each in (self._path, *self._path.parents) if not each.exists()]:
             self._path.mkdir(0o700, parents=True, exist_ok=True)
             for each in missing:
@@ -86,7 +85,7 @@ class Directory:
         try:
             unfinished.touch(0o600)
             with unfinished.open("wb") as copy:
-                copyfileobj(source, copy, _PIECE_BYTES)
+                copy.writelines(pieces)
                 copy.flush()
                 os.fsync(copy.fileno())
                 # So that reading it back asks the disk, not the page cache.

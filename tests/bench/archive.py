@@ -3,7 +3,8 @@
     python -m tests.bench.archive
 
 A process applies the puts of ten seconds uncounted. Then the shipped writer gathers, encodes,
-stores and reads them back. Values that do not compress are the dearest to archive.
+stores and reads them back: random values of 512 bytes, the same with keys, and objects of
+Kubernetes, with new bytes in each 300.
 """
 
 import os
@@ -29,6 +30,7 @@ from server.archive.recording import Recorder
 from server.archive.worker import Threads
 from server.archive.writer import Writer
 from server.configuration.backups import Location
+from tests.support.stored_objects import corpus
 
 PUTS, VALUE_BYTES, KEYS = 5_000, 512, 640
 
@@ -37,24 +39,30 @@ def control(*words):
     subprocess.run(["callgrind_control", *words, str(os.getpid())], check=True, capture_output=True)
 
 
+def an_object(chance):
+    value = bytearray(chance.choice([*corpus().values()]).value)
+    for at in range(chance.randrange(300), len(value) - 8, 300):
+        value[at : at + 8] = chance.randbytes(4).hex().encode()
+    return bytes(value)
+
+
 async def archive(directory):
-    """Dump the counts of a plain segment and of an encrypted one."""
+    """Dump the counts of three segments."""
     state, chance = State(applied_index=1), Random(1)
-    recorder, rounds = Recorder(state), iter(range(5))
+    recorder, rounds = Recorder(state), iter(range(6))
     keyring = Keyring(lambda: [Key(bytes(32))])
 
     async def publish(*_):
         number = next(rounds)
         if number >= 3:
             control("-d")
-        if number == 4:
+        if number == 5:
             os._exit(0)
         for _ in range(PUTS if number >= 2 else 50):  # Two small rounds import and warm up.
             key = b"/registry/pods/default/%08d" % chance.randrange(KEYS)
             state.applied_index += 1
-            apply(
-                state, Put(key, chance.randbytes(VALUE_BYTES)), state.applied_index, 1, PageCounts()
-            )
+            value = an_object(chance) if number == 4 else chance.randbytes(VALUE_BYTES)
+            apply(state, Put(key, value), state.applied_index, 1, PageCounts())
         host.keyring = lambda: None if number % 2 == 0 else keyring
         if number == 2:
             control("-i", "on")
@@ -73,9 +81,9 @@ def count(directory):
     counter = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no"]
     counter += [f"--callgrind-out-file={directory}/counts"]
     subprocess.run([*counter, sys.executable, "-m", __spec__.name, directory], check=True)
-    texts = (Path(directory, f"counts.{each}").read_text() for each in (1, 2))
-    plain, encrypted = (int(re.search(r"^summary: (\d+)", e, re.M)[1]) // PUTS for e in texts)
-    print(f"instructions of the archive for a put: {plain}, with encryption {encrypted}")
+    texts = (Path(directory, f"counts.{each}").read_text() for each in (1, 2, 3))
+    counts = (int(re.search(r"^summary: (\d+)", each, re.M)[1]) // PUTS for each in texts)
+    print("instructions for a put: {} random, {} with encryption, {} an object".format(*counts))
 
 
 if __name__ == "__main__":

@@ -79,6 +79,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "put_version": lambda: (b"key", b"v" * 300, LARGE, LARGE, 1, LARGE, LARGE),
         "next_version": lambda: (versions[0], b"v" * 300, LARGE, LARGE, LARGE),
         "totals_of": lambda: ([*versions, None], LARGE),
+        "crc32_of": lambda: (b"v" * 300, 1 << 20),
         "versions_of": lambda: (ROWS,),
         "tombstones": lambda: ([b"key", b"other"], LARGE, LARGE),
         "delta_of": lambda: (b"a value", b"the value", LARGE, 2),

@@ -28,6 +28,7 @@ from net.native.sources import FOLDER, source_hash
 from net.pb import rpc_pb2 as pb
 from net.transport.listen import PeerInfo
 from tests.native.allocations import fail_each_allocation
+from tests.native.checksums import compare_checksums
 from tests.native.deltas import compare_deltas
 from tests.native.rows import compare_rows
 from tests.native.traffic import LEASE_ID, Traffic, damaged
@@ -146,6 +147,7 @@ def main() -> int:
     for count, seed in enumerate(range(asked.start, asked.start + asked.seeds), start=1):
         compare_deltas(Random(seed), 100)
         compare_rows(Random(seed), 10)
+        compare_checksums(Random(seed), 100)
         if found := difference(seed):
             print(found)
             return 1

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import time
 from contextlib import closing
+from random import Random
 from types import SimpleNamespace
 
 import pytest
@@ -21,6 +22,7 @@ from net.disk import RealDisk
 from net.encryption.keys import Key, Keyring
 from server.archive import worker
 from server.archive.reader import Change
+from server.archive.segment import Segment, Stored
 from server.backups.errors import BackupError
 from server.configuration.backups import Location
 from server.history.archived import ArchivedSource
@@ -316,3 +318,17 @@ def test_times_are_not_made_up_for_changes_whose_marks_a_restart_took(made):
     assert change.period == source.period_of(revision) == (stopped_ms, stopped_ms + 3_601_000)
     told = backup(made, "fetch", "--at=2026-12-26 00:30", str(made.directory.parent / "out.db"))
     assert "no times between 2026-12-26 00:00:40 UTC and then" in told.err
+
+
+@pytest.mark.parametrize("random_share", [0, 0.5, 1])
+def test_a_large_segment_is_whole_and_compressed_as_far_as_its_values_allow(tmp_path, random_share):
+    made, chance = Archived(tmp_path), Random(1)
+    values = [
+        chance.randbytes(1000) if at < 500 * random_share else b"%d is a number; " % at * 60
+        for at in range(500)
+    ]
+    for each in values:
+        made.put(b"key", each)
+    content = made.cut().read_bytes()
+    assert [each.value for each in Segment(Stored(content), None, "").versions()] == values
+    assert len(content) < (random_share + 0.1) * 500_000
