@@ -17,10 +17,9 @@ from typing import Final, NoReturn
 import click
 
 from net.disk import keep_private, no_permission
-from net.native.twins import obstacle
 from net.store.escaping import escaped, escaped_lines
-from server.configuration.settings import ALL_FLAGS
 from server.guards import refusal
+from server.process.importing import importing
 from server.process.stopping import dump_stacks_at_faults, end_at_signals
 from server.version import ETCD_VERSION, TRINE_BUILD
 
@@ -127,6 +126,8 @@ class _Commands(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         args = _command_first(args)
         if args and args[0].startswith("-"):
+            from server.configuration.settings import ALL_FLAGS
+
             name = args[0].lstrip("-").partition("=")[0]
             if name in ALL_FLAGS and name not in ("version", "help"):
                 raise click.UsageError(
@@ -170,10 +171,14 @@ def cli(context: click.Context) -> None:
 @cli.command()
 def version() -> None:
     """Show the versions of Trine, of the etcd API it speaks, and of Python."""
+    with importing():
+        from net.native.twins import obstacle
+
+        reason = obstacle()
     click.echo(f"trine Version: {TRINE_BUILD}")
     click.echo(f"etcd API Version: {ETCD_VERSION}")
     click.echo(f"Python Version: {sys.version.split()[0]}")
-    click.echo(f"Wire: python ({obstacle()})" if obstacle() else "Wire: native")
+    click.echo(f"Wire: python ({reason})" if reason else "Wire: native")
 
 
 def main() -> NoReturn:
@@ -190,6 +195,9 @@ def main() -> NoReturn:
         if isinstance(stream, TextIOWrapper):
             # File names may be in any encoding: print them unchanged.
             stream.reconfigure(errors="surrogateescape")
+    with importing():
+        for name in _COMMANDS.keys() & _command_first(sys.argv[1:])[:1]:
+            import_module(_COMMANDS[name][0])
     cli.main(prog_name="trine")
     sys.exit(0)
 

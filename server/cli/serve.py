@@ -13,6 +13,7 @@ import socket
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
+from importlib import import_module
 from typing import Final, NoReturn
 
 import attrs
@@ -35,6 +36,7 @@ from server.configuration.preflight import address_of, is_begun, preflight
 from server.configuration.settings import ALL_FLAGS, ALL_SECTIONS, Settings, gather
 from server.configuration.storage_directory import adopt
 from server.configuration.text_file import read_text
+from server.process.importing import importing
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
 from server.version import ETCD_VERSION, TRINE_BUILD
@@ -110,6 +112,8 @@ def serve(arguments: dict[str, Setting], *, is_dry: bool = False) -> None:
         _refuse(*fault.sentences)
     except ConfigFileError as fault:
         _refuse(str(fault))
+    with importing():
+        import_module("server.process.member")
     with twins.chosen(native=config.wants_native):
         code = run_logged(
             config, open_log(config.logging, outputs),
