@@ -285,6 +285,11 @@ typedef struct {
 } Record;
 Took begin_record(Record *record, PyObject *const *put);
 void fill_record(Record *record);
+enum { RECORDS_MAX = 64 };  // So many rows of usual sizes stay in the processor's cache.
+void fill_records(Record *const *records, size_t count);
 PyObject *end_record(Record *record, PyObject *const *put);
 int find_sha1(void);
 PyObject *row_hash_of(PyObject *framed);
+
+// lanes.c: the row hashes of many rows. False, with nothing done, where that gains nothing.
+bool hash_in_lanes(const Span *rows, uint64_t *hashes, size_t count);

@@ -76,6 +76,18 @@ void fill_record(Record *record) {
   record->hash = hash_of((Span){record->writer.start, record->writer.room});
 }
 
+void fill_records(Record *const *records, size_t count) {
+  Span rows[RECORDS_MAX] = {0};
+  uint64_t hashes[RECORDS_MAX];
+  for (size_t at = 0; at < count; at++) {
+    write_record(&records[at]->writer, records[at]);
+    rows[at] = (Span){records[at]->writer.start, records[at]->writer.room};
+  }
+  bool are_hashed = hash_in_lanes(rows, hashes, count);
+  for (size_t at = 0; at < count; at++)
+    records[at]->hash = are_hashed ? hashes[at] : hash_of(rows[at]);
+}
+
 PyObject *end_record(Record *record, PyObject *const *put) {
   if (!record->framed) return PyObject_Vectorcall(py.put_version, put, 7, NULL);
   OWNED framed = finished(record->framed, &record->writer);

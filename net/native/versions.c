@@ -63,8 +63,13 @@ static PyObject *load_rows(Loaded *all, PyObject *rows) {
   for (Py_ssize_t at = 0; at < count; at++)
     if (begin_row(&all[at], ITEM(rows, at))) return NULL;
   PyThreadState *state = PyEval_SaveThread();
-  for (Py_ssize_t at = 0; at < count; at++)
-    if (all[at].record.framed) fill_record(&all[at].record);
+  for (Py_ssize_t at = 0; at < count;) {
+    Record *group[RECORDS_MAX];
+    size_t size = 0;
+    for (; at < count && size < RECORDS_MAX; at++)
+      if (all[at].record.framed) group[size++] = &all[at].record;
+    fill_records(group, size);
+  }
   PyEval_RestoreThread(state);
   OWNED made = PyList_New(0);
   for (Py_ssize_t at = 0; made && at < count; at++) {

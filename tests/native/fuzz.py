@@ -30,6 +30,7 @@ from net.transport.listen import PeerInfo
 from tests.native.allocations import fail_each_allocation
 from tests.native.checksums import compare_checksums
 from tests.native.deltas import compare_deltas
+from tests.native.lanes import compare_chunks
 from tests.native.rows import compare_rows
 from tests.native.traffic import LEASE_ID, Traffic, damaged
 from tests.native.users import enable_users
@@ -148,6 +149,7 @@ def main() -> int:
         compare_deltas(Random(seed), 100)
         compare_rows(Random(seed), 10)
         compare_checksums(Random(seed), 100)
+        compare_chunks(Random(seed), 2)
         if found := difference(seed):
             print(found)
             return 1

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from tests.native.deltas import agreed, compare_deltas
+from tests.native.lanes import compare_chunk, compare_chunks
 from tests.native.rows import compare_rows
 
 
@@ -37,6 +38,12 @@ def test_rows_and_deleted_keys_give_the_same_versions() -> None:
         assert len(agreed("versions_of", [row() for _ in range(count)])) == count
         keys = [text() for _ in range(count)]
         assert len(agreed("tombstones", keys, number(), number())) == count
+
+
+def test_many_rows_are_hashed_like_single_ones_wherever_a_block_ends() -> None:
+    compare_chunk(Random(4), range(400))
+    compare_chunk(Random(5), [70_000] * 17 + [1] * 40)
+    compare_chunks(Random(6), 30)
 
 
 @pytest.mark.parametrize("seed", range(10))
