@@ -5,9 +5,10 @@ compaction made invisible, but that are not deleted yet, are skipped and returne
 caller deletes them.
 """
 
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
-from itertools import chain, islice
+from itertools import chain, compress, islice
 from operator import attrgetter, itemgetter
 
 from attrs import frozen
@@ -17,6 +18,7 @@ from core.management.database import from_stored, without_management
 from core.model.incremental import IncrementalJob, Steps
 from core.model.limits import KEY_COST_BYTES
 from core.model.members import BrokenMemberError, from_rows
+from core.model.prefetch import prefetch
 from core.model.records import Version, put_version, put_versions, tombstone
 from core.mvcc import superseded
 from core.mvcc.changelog import ChangeLog
@@ -36,9 +38,11 @@ from core.mvcc.totals import totals_of
 _SLICE = 8192
 """Versions processed without a pause, once the rows are read: 2 to 5 ms."""
 
-_sub = itemgetter(2)
-_key = attrgetter("key")
-_mod = attrgetter("mod")
+_row_mod = itemgetter(1)
+_row_sub = itemgetter(2)
+_row_key = itemgetter(3)
+_row_number_and_sub = itemgetter(0, 2)
+_number = attrgetter("number")
 _put_number = attrgetter("version")
 _lease = attrgetter("lease")
 
@@ -163,22 +167,96 @@ class _Loader:
         """Deltas are made for all but this many of the newest changes."""
 
     def take(self, rows: Sequence[Row]) -> None:
-        """Process one chunk: at once if all its keys are new, else row by row."""
-        versions = versions_of(rows)
-        self._state.subs.update((row[0], row[2]) for row in filter(_sub, rows))
-        self._count(versions, 1)
-        if any(map(_lease, versions)) or not all(map(_put_number, versions)):
+        """Process one chunk, column by column: row by row costs three times as much."""
+        mods = list(map(_row_mod, rows))
+        if mods != sorted(mods):  # No member writes that; the checks of the log say what is wrong.
+            for row in rows:
+                self.take((row,))
+        elif rows:
+            self._take_ascending(rows, mods)
+
+    def _take_ascending(self, rows: Sequence[Row], mods: list[int]) -> None:
+        versions, keys = versions_of(rows), list(map(_row_key, rows))
+        self._state.subs.update(map(_row_number_and_sub, filter(_row_sub, rows)))
+        self._count(versions, keys, 1)
+        has_tombstones = not all(map(_put_number, versions))
+        if has_tombstones or any(map(_lease, versions)):
             self._special.update((v.key, None) for v in versions if v.lease or not v.version)
-        if not self._took_at_once(versions):
-            self._count(list(filter(None, map(self._take_one, versions))), -1)
+        replaced = self._make_newest(keys, versions)
+        sizes = [0] * len(rows)
+        if is_any_replaced := any(replaced):
+            prefetch(replaced, 1)
+            sizes = self._count(replaced, list(compress(keys, replaced)), -1)
+            visible = bisect_right(mods, self._compact)
+            self.dead += map(_number, filter(None, replaced[:visible]))
+            self._keep(keys[visible:], replaced[visible:])
+            self._bytes += sum(sizes[visible:])
+            has_tombstones = has_tombstones or not all(map(_put_number, filter(None, replaced)))
+        buried = _buried(versions, replaced, sizes) if has_tombstones else []
+        self._log(bisect_left(mods, self._compact), versions, mods, sizes, buried)
+        if is_any_replaced:
             self._make_deltas(versions[-1].number - len(self._entry))
 
-    def _count(self, versions: list[Version], sign: int) -> None:
-        """Add versions to the sums over live ones, or take them out."""
+    def _count(self, versions: Sequence[Version | None], keys: list[bytes], sign: int) -> list[int]:
+        """Add versions to the sums over live ones, or take them out; return their sizes."""
         totals = totals_of(versions, 0)
-        size = sum(totals.sizes) + sum(map(len, map(_key, versions)))
-        self._live_bytes += sign * (size + len(versions) * KEY_COST_BYTES)
+        size = sum(totals.sizes) + sum(map(len, keys)) + len(keys) * KEY_COST_BYTES
+        self._live_bytes += sign * size
         self._live_hash += sign * totals.hash_sum
+        return totals.sizes
+
+    def _make_newest(self, keys: list[bytes], versions: list[Version]) -> list[Version | None]:
+        """Make each version the newest of its key; return what each replaces."""
+        newest = self._newest
+        wanted = len(newest) + len(keys)
+        deque(map(newest.setdefault, keys, versions), maxlen=0)
+        if len(newest) == wanted:  # As in most chunks of a recently compacted store.
+            return [None] * len(keys)
+        replaced: list[Version | None] = []
+        for key, version in zip(keys, versions, strict=True):
+            previous = newest[key]
+            newest[key] = version
+            replaced.append(None if previous is version else previous)
+        return replaced
+
+    def _keep(self, keys: list[bytes], replaced: list[Version | None]) -> None:
+        """Add replaced versions to the history of their keys."""
+        history = self._history
+        for key, previous in zip(keys, replaced, strict=True):
+            if previous is None:
+                continue
+            if (older := history.get(key)) is None:
+                history[key] = [previous]
+            else:
+                older.append(previous)
+
+    def _log(
+        self,
+        at: int,
+        changes: list[Version],
+        mods: list[int],
+        superseded: list[int],
+        buried: list[int],
+    ) -> None:
+        """Add the changes from position `at` on to the log. `buried` is empty if all are 0.
+
+        The last revision stays open: it may have more changes in the next chunk.
+        """
+        last = len(mods) - 1
+        are_lone_puts = not buried and len(set(mods[at:])) == len(mods) - at
+        while at <= last:
+            if mods[at] != self._main:
+                self._close_revision()
+                if are_lone_puts and 0 < last - at == mods[last] - mods[at]:
+                    self._begin_log(mods[at])
+                    self._state.changes.extend(changes[at:last], superseded[at:last])
+                    at = last
+                self._main = mods[at]
+            end = bisect_right(mods, self._main, at)
+            self._entry += changes[at:end]
+            self._superseded += sum(superseded[at:end])
+            self._buried += sum(buried[at:end])
+            at = end
 
     def _make_deltas(self, logged: int) -> None:
         """Make deltas while loading, so that a start never holds a long history in full."""
@@ -188,73 +266,6 @@ class _Loader:
             return
         while logged - self._left_changes >= state.deltas.due_at:
             state.deltas.step(state.changes, self._history, logged - self._left_changes)
-
-    def _took_at_once(self, versions: list[Version]) -> bool:
-        """Process a chunk if it has only first versions of keys; return whether it has.
-
-        Most chunks of a recently compacted store do; row by row they would take half as long
-        again. New keys are entered in either case.
-        """
-        if not versions:
-            return True
-        newest = self._newest
-        wanted = len(newest) + len(versions)
-        deque(map(newest.setdefault, map(_key, versions), versions), maxlen=0)
-        if len(newest) != wanted:
-            return False
-        first, last = versions[0].mod, versions[-1].mod
-        if last >= self._compact:
-            # Those after the compact revision also go into the change log, one a revision.
-            mods = list(map(_mod, versions))
-            if first <= self._compact or mods != list(range(first, first + len(mods))):
-                return False
-            if first == self._main or not all(map(_put_number, versions)):
-                return False
-            self._close_revision()
-            self._begin_log(first)
-            # The last revision may have more changes in the next chunk.
-            self._state.changes.extend(versions[:-1])
-            self._entry = versions[-1:]
-            self._main = last
-        return True
-
-    def _take_one(self, change: Version) -> Version | None:
-        """Process one row; return the version that it replaces."""
-        key, main = change.key, change.mod
-        previous = self._newest.get(key)
-        if previous is change:
-            previous = None
-        else:
-            self._newest[key] = change
-        if main <= self._compact:
-            if previous is not None:
-                self.dead.append(previous.number)
-            if main == self._compact:
-                self._enter(change, previous)
-            return previous
-        if previous is not None:
-            older = self._history.get(key)
-            if older is None:
-                self._history[key] = [previous]
-            else:
-                older.append(previous)
-            self._bytes += version_bytes(previous)
-        self._enter(change, previous)
-        return previous
-
-    def _enter(self, change: Version, previous: Version | None) -> None:
-        if change.mod != self._main:
-            self._close_revision()
-            self._main = change.mod
-        self._entry.append(change)
-        if previous is not None and previous.version:
-            self._superseded += version_bytes(previous)
-        elif previous is not None and previous.mod == change.mod:
-            # The command that deleted the key put it again: see `core.mvcc.writes`.
-            self._buried -= version_bytes(previous)
-            self._superseded += version_bytes(previous)
-        if not change.version:
-            self._buried += version_bytes(change)
 
     def _close_revision(self) -> None:
         entry = self._entry
@@ -294,7 +305,8 @@ class _Loader:
         dead_keys: list[bytes] = []
         special = map(self._newest.__getitem__, self._special)
         while newest := list(islice(special, _SLICE)):
-            self._count([version for version in newest if not version.version], -1)
+            gone = [version for version in newest if not version.version]
+            self._count(gone, [version.key for version in gone], -1)
             dead_keys += self._remove_tombstones(newest)
             for version in filter(_lease, newest):
                 self._attach(version)
@@ -342,6 +354,20 @@ class _Loader:
         if lease is None:
             raise BrokenStateError(f"key {version.key!r} holds lease {version.lease}, not stored")
         lease.keys[version.key] = None
+
+
+def _buried(changes: list[Version], replaced: list[Version | None], sizes: list[int]) -> list[int]:
+    """Return `buried` of `ChangeLog.append` for each change; turn `sizes` into `superseded`."""
+    buried = [0 if change.version else version_bytes(change) for change in changes]
+    for at, previous in enumerate(replaced):
+        if previous is None or previous.version:
+            continue
+        if previous.mod == changes[at].mod:
+            # The command that deleted the key put it again: see `core.mvcc.writes`.
+            buried[at] -= sizes[at]
+        else:
+            sizes[at] = 0
+    return buried
 
 
 def _ascending(keys: Collection[bytes]) -> Steps[list[bytes]]:

@@ -13,6 +13,7 @@ from core.model.answers import Answer, DeleteAnswer
 from core.model.ids import MemberId
 from core.model.incremental import IncrementalJob, Steps
 from core.model.operations import Command, DeleteRange, Txn as CoreTxn
+from core.model.records import Version
 from core.mvcc import loading
 from core.mvcc.changelog import ChangeLog, Entry
 from core.mvcc.loading import Facts, Row
@@ -173,16 +174,19 @@ def backups_lack_the_newest_writes() -> Generator[None]:
 )
 def loaded_versions_stay_in_the_account() -> Generator[None]:
     """A compaction does not take versions out of the account that a start had loaded."""
-    load, append = loading.loading, ChangeLog.append
+    load, append, extend = loading.loading, ChangeLog.append, ChangeLog.extend
 
     def uncounted(self: ChangeLog, entry: Entry, _superseded: int, buried: int) -> None:
         append(self, entry, 0, buried)
+
+    def all_uncounted(self: ChangeLog, changes: Sequence[Version], _superseded: list[int]) -> None:
+        extend(self, changes)
 
     def careless(
         facts: Facts, chunks: Iterable[Sequence[Row]], **how: bool
     ) -> Steps[tuple[State, list[int]]]:
         yield
-        with swapped(ChangeLog, "append", uncounted):
+        with swapped(ChangeLog, "append", uncounted), swapped(ChangeLog, "extend", all_uncounted):
             return IncrementalJob(load(facts, chunks, **how)).whole()
 
     with swapped(loading, "loading", careless):

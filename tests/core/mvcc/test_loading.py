@@ -80,7 +80,7 @@ def test_a_stored_state_loads_as_it_was(seed: int) -> None:
     world = Rows()
     for line in random_lines(Random(seed)):
         world.run(line)
-    loaded, dead = world.reload(chunk=1 + seed % 7)
+    loaded, dead = world.reload(chunk=1 + seed % 7 if seed % 5 else 100)
     check(loaded)
     for number in dead:
         del world.rows[number]
@@ -121,6 +121,17 @@ def test_a_missing_revision_is_not_loaded() -> None:
     del world.rows[2]
     with pytest.raises(BrokenStateError, match="revision 3 has no change row"):
         world.reload()
+
+
+@pytest.mark.parametrize("chunk", [1, 3, 9])
+@pytest.mark.parametrize(("revisions", "missing"), [((2, 4, 3, 5), 3), ((2, 3, 3, 5, 6), 4)])
+def test_revisions_out_of_order_are_not_loaded(revisions, missing, chunk) -> None:
+    world = Rows()
+    for number, revision in enumerate(revisions, start=1):
+        world.run(f"put /{number} 1")
+        world.rows[number] = (number, revision, *world.rows[number][2:])
+    with pytest.raises(BrokenStateError, match=f"revision {missing} has no change row"):
+        world.reload(chunk)
 
 
 def test_a_missing_tail_is_not_loaded() -> None:
