@@ -76,7 +76,7 @@ OWNERS = {
     "hpack": {"net/http2"},
     "jwt": {"net/etcd"},
     "minio": {"server/backups"},
-    "lz4": {"net/backup", "server/archive"},
+    "lz4": {"net/backup", "net/peers", "server/archive"},
     "outcome": {"net/transport", "sim/environment", "sim/tier_2"},
     "prometheus_client": {"server/http"},
     "pysyncobj": {"net/raft/pysyncobj"},

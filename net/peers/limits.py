@@ -51,14 +51,10 @@ DIAL_S_MAX: Final = 5.0
 
 CHUNK_BYTES: Final = 256 << 10
 """Largest chunk of a snapshot: a heartbeat may have to wait for one in the outbox."""
-READ_BYTES: Final = 256 << 10
-"""Bytes of a snapshot that are read at a time."""
+READ_BYTES: Final = 1 << 20
+"""Bytes of a snapshot that one job reads."""
 PACE_MS: Final = 3
-"""Pause after each read of a snapshot while clients are being served: 87 MB/s at most.
-
-Without it, and with reads of 1 MiB, the put p99 of a busy cluster on one disk of two cores rose
-from 13 to 23 ms; with it the p99 is twice that of quiet times, mostly from the receiver's writes.
-"""
+"""The fixed pause between two reads in releases up to 0.1.1. Now `net.peers.pacing` decides."""
 WINDOW_BYTES: Final = 8 << 20
 """Most bytes of a snapshot that are sent and not yet written by the receiver: 70 ms at 1 Gbit/s."""
 SYNC_BYTES: Final = 512 << 10

@@ -1,16 +1,18 @@
 """Snapshots between members: sends them to followers that lag, receives and installs one.
 
-Only the helper thread touches files. One backup serves all lagging peers, and one snapshot is
-received at a time. An interrupted transfer can continue within `BACKUP_KEPT_MS`. The engine gets
-one report for each transfer that it requested, and decides about received snapshots; until then
-none is in use. INV-SNAPSHOT-CONTIGUOUS: a snapshot is staged only when each of its bytes was
-received in order, once.
+Only the helper thread touches files. The sender reads its store in place (`net.store.pinning`), and
+copies it only if that fails. One pin or copy serves all lagging peers, and one snapshot is received
+at a time. An interrupted transfer can continue within `BACKUP_KEPT_MS`. The engine gets one report
+for each transfer that it requested, and decides about received snapshots; until then none is in
+use. INV-SNAPSHOT-CONTIGUOUS: a snapshot is staged only when each of its bytes was received in
+order, once.
 """
 
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from typing import TypeVar, cast
 
-from attrs import define, field, frozen
+from attrs import Factory, define, field, frozen
 
 from core.model.incremental import IncrementalJob, Steps
 from core.mvcc.state import State
@@ -26,23 +28,28 @@ from net.peers.limits import (
     LOAD_BYTES_PER_MS,
     LOAD_SLICES,
     NO_ROOM_AGAIN_MS,
-    PACE_MS,
     STALL_MS,
 )
 from net.peers.links import Links
+from net.peers.pacing import Pacer, served
+from net.peers.packing import Packing
 from net.peers.staging import Loaded, Part, Stager
 from net.peers.stream import (
+    OFFERS_PACKED,
     Accept,
+    AcceptPacked,
     Chunk,
     End,
     Incoming,
     Outgoing,
+    PackedChunk,
     SnapshotOffer,
     SnapshotWritten,
     Stop,
 )
 from net.store.errors import StoreClosed, StoreDamaged
-from net.store.seal import Copied, Sealing
+from net.store.pinning import Pin, PinState
+from net.store.seal import Copied, Sealing, described
 from net.store.store import Store, retire
 
 T = TypeVar("T")
@@ -52,12 +59,20 @@ Then = Callable[[object], None]
 
 @define(eq=False)
 class Kept:
-    """A backup that is being sent, or was sent lately."""
+    """A snapshot that is being sent, or was sent lately: the pinned store, or a copy of it."""
 
     copy: Copied
     reading: Sealing
     readers: set[int] = field(factory=set[int])
     idle_ms: int = 0
+    pin: Pin | None = field(default=None, kw_only=True)
+    packing: Packing = field(
+        default=Factory(lambda self: Packing(self.reading), takes_self=True), init=False
+    )
+
+    def reaches(self, index: int) -> bool:
+        """Whether it can still be read, and has the state at `index` or a later one."""
+        return self.copy.index >= index and (self.pin is None or self.pin.state is PinState.HELD)
 
 
 @define(eq=False)
@@ -69,10 +84,9 @@ class _Sending:
     began_ms: int
     heard_ms: int
     """When the receiver last reported progress, or got the offer."""
+    pacer: Pacer
     due_ms: int = 0
     """Earliest time of the next read."""
-    served: int = 0
-    """Number of client requests answered when `due_ms` was set."""
 
     def has_stalled(self, now_ms: int) -> bool:
         """Whether the transfer makes no progress although the link is up: a disk may hang."""
@@ -146,6 +160,8 @@ class Snapshots:
     _copy_at_ms: int = field(default=0, init=False)
     """Earliest time of the next backup."""
     _kept: Kept | None = field(default=None, init=False)
+    _last_pin: Pin | None = field(default=None, init=False)
+    """Its end tells whether the next snapshot should be a copy."""
     _sending: dict[int, _Sending] = field(factory=dict[int, _Sending], init=False)
     _receiving: _Receiving | None = field(default=None, init=False)
     _broken: _Receiving | None = field(default=None, init=False)
@@ -182,18 +198,17 @@ class Snapshots:
         """Send a peer the state at `index` or later. The end is reported by `SnapshotGone`."""
         if peer in self._sending or peer in self._waiting:
             return
-        if self._kept is not None and self._kept.copy.index >= index:
+        if self._kept is not None and self._kept.reaches(index):
             self._offer(peer, self._kept)
             return
         driver = self.driver
         driver.flush_now(driver.node.now_ms)
-        is_unfit = driver.store.applied[0] < index or self.maintenance.is_defragmenting
-        if is_unfit or not (self._is_backing_up or self._has_room_for_copy()):
+        if driver.store.applied[0] < index or self.maintenance.is_defragmenting:
             self.give(SnapshotGone(peer, False))
             return
         self._waiting[peer] = index
         if not self._is_backing_up:
-            self._back_up()
+            self._begin()
 
     def link_down(self, peer: int) -> None:
         """End the transfers of a peer whose link was lost."""
@@ -211,9 +226,9 @@ class Snapshots:
         match message:
             case SnapshotOffer():
                 self._offered(peer, message)
-            case Chunk() | Stop():
+            case Chunk() | PackedChunk() | Stop():
                 self._take(peer, message)
-            case Accept() | SnapshotWritten() | End():
+            case Accept() | AcceptPacked() | SnapshotWritten() | End():
                 self._heard(peer, message)
 
     def close(self) -> None:
@@ -226,6 +241,27 @@ class Snapshots:
 
     # Sending.
 
+    def _begin(self) -> None:
+        """Pin the store for the peers that wait; copy it instead if the last pin was outgrown."""
+        self._is_backing_up = True
+        if (kept := self._kept) is not None and not kept.readers:
+            self._kept = None
+            self._free(kept)  # It is too old, and in the way of a pin or of another copy.
+        last, self._last_pin = self._last_pin, None
+        if last is not None and last.state is PinState.OUTGROWN and self._has_room_for_copy():
+            self._copy()
+        else:
+            store = self.driver.store
+            self.jobs.append((Job("pin", lambda: _pinned(store)), self._pin_tried))
+
+    def _pin_tried(self, result: object) -> None:
+        if isinstance(result, Kept):
+            self._last_pin = result.pin
+        if result is None and not self.maintenance.is_defragmenting and self._has_room_for_copy():
+            self._copy()
+        else:
+            self._backed_up(result)
+
     def _has_room_for_copy(self) -> bool:
         """Whether the disk has room for a copy of the store and for writes; logs if it has not."""
         if self._now_ms < self._copy_at_ms:
@@ -233,26 +269,21 @@ class Snapshots:
         size_bytes = self.driver.store.size_bytes()
         needed_bytes = size_bytes + size_bytes // 8
         free_bytes = self.stager.disk.free_bytes(self.stager.directory)
-        if free_bytes >= needed_bytes:
-            return True
-        if (kept := self._kept) is not None and not kept.readers:
-            self._kept = None
-            self._free(kept)  # It is too old, and its room may be enough for the next attempt.
-        else:
+        if free_bytes < needed_bytes:
             self._log_no_room(needed_bytes=needed_bytes, free_bytes=free_bytes)
-        return False
+        return free_bytes >= needed_bytes
 
     def _log_no_room(self, **fields: object) -> None:
         self.log.warn_every(
             NO_ROOM_AGAIN_MS,
-            "cannot send a snapshot to a member that lags: this disk has no room for a copy of the "
-            "store; free space here, or move leadership to a member that has it",
+            "cannot send a snapshot to a member that lags: the store cannot be read in place now, "
+            "and this disk has no room for a copy of it; if this repeats, free space here, or move "
+            "leadership to a member that has it",
             directory=self.stager.directory,
             **fields,
         )
 
-    def _back_up(self) -> None:
-        self._is_backing_up = True
+    def _copy(self) -> None:
         self._run_in_jobs(
             "snapshot", 1, IncrementalJob(self._copying(self.driver.store)), self._backed_up
         )
@@ -284,7 +315,7 @@ class Snapshots:
             # The number of free bytes knows nothing of quotas.
             self._copy_at_ms = self._now_ms + NO_ROOM_AGAIN_MS
             self._log_no_room(error=result)
-        if isinstance(result, DiskFull | StoreClosed | StoreDamaged):
+        if result is None or isinstance(result, DiskFull | StoreClosed | StoreDamaged):
             for peer in waiting:
                 self.give(SnapshotGone(peer, False))
             return
@@ -302,9 +333,11 @@ class Snapshots:
     def _offer(self, peer: int, kept: Kept) -> None:
         self._streams += 1
         copy, size_bytes = kept.copy, kept.reading.size_bytes
-        offer = SnapshotOffer(self._streams, copy.index, copy.term, size_bytes, copy.name)
+        number, now_ms = self._streams | OFFERS_PACKED, self._now_ms
+        offer = SnapshotOffer(number, copy.index, copy.term, size_bytes, copy.name)
         kept.readers.add(peer)
-        self._sending[peer] = _Sending(kept, Outgoing(offer), self._now_ms, self._now_ms)
+        pacer = Pacer(now_ms, served(self.driver.metrics))
+        self._sending[peer] = _Sending(kept, Outgoing(offer), now_ms, now_ms, pacer)
         self.driver.metrics.peer(peer).snapshot_send_inflights += 1
         self.on_sent(peer, copy.index)
         self._say(peer, offer)
@@ -313,9 +346,10 @@ class Snapshots:
             member=f"{peer:x}",
             index=copy.index,
             size_bytes=size_bytes,
+            in_place=kept.pin is not None,
         )
 
-    def _heard(self, peer: int, message: Accept | SnapshotWritten | End) -> None:
+    def _heard(self, peer: int, message: Accept | AcceptPacked | SnapshotWritten | End) -> None:
         sending = self._sending.get(peer)
         if sending is None or sending.outgoing.offer.stream != message.stream:
             return  # The message belongs to a transfer that has ended.
@@ -323,9 +357,15 @@ class Snapshots:
         match message:
             case End(_, well):
                 self._sent(peer, well=well)
+                kept = sending.kept
+                if kept is self._kept and kept.pin is not None and not kept.readers:
+                    self._kept = None
+                    self._free(kept)  # No receiver has a part of it, and the WAL grows meanwhile.
                 return
             case Accept(_, offset):
                 sending.outgoing.accepted(offset)
+            case AcceptPacked(_, offset):
+                sending.outgoing.accepted(offset, is_packed=True)
             case SnapshotWritten(_, offset):
                 sending.outgoing.taken(offset)
         self._read_next(peer, sending)
@@ -336,39 +376,46 @@ class Snapshots:
         wanted = sending.outgoing.wanted()
         if wanted is None:
             return
-        self._pace(sending)
-        reading = sending.kept.reading
         offset, size = wanted
+        kept, outgoing, pacer, now_ms = sending.kept, sending.outgoing, sending.pacer, self._now_ms
+        if now_ms >= pacer.observes_at_ms:
+            pacer.observe(now_ms, served(self.driver.metrics))
+        sending.due_ms = now_ms + pacer.pause_ms(size)
 
         def read(result: object) -> None:
             if self._sending.get(peer) is not sending:
                 return  # Its end has released the copy, which another transfer may use by now.
-            if isinstance(result, StoreDamaged):
-                self._give_up_copy(peer, sending, result)
+            if isinstance(result, StoreDamaged | StoreClosed):
+                self._give_up(peer, sending, result)
                 return
-            assert isinstance(result, bytes), "INV-JOB-RESULT"
-            for chunk in sending.outgoing.read(result):
+            if isinstance(result, bytes):
+                chunks: Sequence[stream.Message] = outgoing.read(result)
+            else:
+                assert isinstance(result, list), "INV-JOB-RESULT"
+                chunks = outgoing.read_packed(cast("list[tuple[int, bytes]]", result))
+            for chunk in chunks:
                 self._say(peer, chunk)
             self._read_next(peer, sending)
 
-        self.jobs.append((Job("read", lambda: reading.read(offset, size)), read))
+        source = kept.packing if outgoing.is_packed else kept.reading
+        self.jobs.append((Job("read", lambda: source.read(offset, size)), read))
 
-    def _give_up_copy(self, peer: int, sending: _Sending, damage: StoreDamaged) -> None:
-        """End a transfer whose file is damaged. The next one gets a new copy of the store."""
-        self.log.error("the copy for a snapshot is damaged: check the disk", damage=str(damage))
-        self.driver.metrics.damage_found_total += 1
+    def _give_up(self, peer: int, sending: _Sending, error: StoreDamaged | StoreClosed) -> None:
+        """End a transfer whose file cannot be read any more. The next one begins anew."""
+        pin = sending.kept.pin
+        if pin is None:
+            self.log.error("the copy for a snapshot is damaged: check the disk", damage=str(error))
+            self.driver.metrics.damage_found_total += 1
+        elif pin.state is PinState.OUTGROWN:
+            self.log.warn(
+                "the writes during a snapshot's transfer took too much room; it begins again",
+                member=f"{peer:x}",
+            )
+        # Else the store is being replaced, or knows its damage, which the repair reports.
         if self._kept is sending.kept:
             self._kept = None
         self._say(peer, Stop(sending.outgoing.offer.stream))
         self._sent(peer, well=False)
-
-    def _pace(self, sending: _Sending) -> None:
-        """Pause between two reads while clients are being served."""
-        counts = self.driver.metrics
-        served = counts.put_total + counts.txn_total + counts.range_total + counts.delete_total
-        if served != sending.served:
-            sending.served = served
-            sending.due_ms = self._now_ms + PACE_MS
 
     def _sent(self, peer: int, *, well: bool) -> None:
         sending = self._sending.pop(peer)
@@ -397,7 +444,8 @@ class Snapshots:
 
         def free() -> None:
             kept.reading.close()
-            disk.unlink(path)
+            if kept.pin is None:
+                disk.unlink(path)
 
         self.jobs.append((Job("free", free), _nothing))
 
@@ -414,15 +462,21 @@ class Snapshots:
         self.maintenance.is_receiving = True
         broken, self._broken = self._broken, None
         offset, size_bytes = 0, offer.size_bytes
-        if broken is not None and broken.incoming.offer.is_same(offer):
+        is_packed = bool(offer.stream & OFFERS_PACKED)
+        if (
+            broken is not None
+            and broken.incoming.offer.is_same(offer)
+            and broken.incoming.is_packed == is_packed
+        ):
             offset, part = broken.incoming.written, broken.part
         else:
             if broken is not None:
                 self.jobs.append((Job("free", broken.part.discard), _nothing))
             part = Part(self.stager.disk, self._new_path("received"), size_bytes)
-        self._receiving = _Receiving(peer, peer, Incoming(offer, offset), part, self._now_ms)
+        incoming = Incoming(offer, offset, is_packed=is_packed)
+        self._receiving = _Receiving(peer, peer, incoming, part, self._now_ms)
         self.driver.metrics.peer(peer).snapshot_receive_inflights += 1
-        self._say(peer, Accept(offer.stream, offset))
+        self._say(peer, incoming.acceptance())
         self.log.info(
             "receiving a snapshot",
             member=f"{peer:x}",
@@ -433,7 +487,7 @@ class Snapshots:
         if self._receiving.incoming.is_whole:
             self._stage(self._receiving)
 
-    def _take(self, peer: int, message: Chunk | Stop) -> None:
+    def _take(self, peer: int, message: Chunk | PackedChunk | Stop) -> None:
         receiving = self._receiving
         if (
             receiving is None
@@ -455,10 +509,9 @@ class Snapshots:
             self._suspend(receiving)
 
     def _write(self, receiving: _Receiving) -> None:
-        batch = receiving.incoming.batch()
-        if batch is None:
+        chunks = receiving.incoming.chunks()
+        if not chunks:
             return
-        offset, data = batch
         receiving.is_writing = True
 
         def written(result: object) -> None:
@@ -466,7 +519,10 @@ class Snapshots:
             if isinstance(result, DiskFull):
                 self._refuse(receiving, "the disk is full")
                 return
-            taken = receiving.incoming.wrote(offset + len(data))
+            if isinstance(result, StoreDamaged):
+                self._refuse(receiving, str(result))
+                return
+            taken = receiving.incoming.wrote(chunks[-1].offset + chunks[-1].size_bytes)
             if not receiving.peer:
                 self._suspend(receiving)
             elif receiving.incoming.is_whole:
@@ -475,7 +531,7 @@ class Snapshots:
                 self._say(receiving.peer, taken)
                 self._write(receiving)
 
-        self.jobs.append((Job("receive", lambda: receiving.part.write(offset, data)), written))
+        self.jobs.append((Job("receive", lambda: receiving.part.take(chunks)), written))
 
     def _suspend(self, receiving: _Receiving) -> None:
         """Handle the loss of the link: keep what was received, for another transfer."""
@@ -551,6 +607,19 @@ class Snapshots:
 
     def _say(self, peer: int, message: stream.Message) -> None:
         self.links.send(peer, SNAPSHOT, stream.encode(message))
+
+
+def _pinned(store: Store) -> Kept | None:
+    """Pin the store, in the helper thread; None if that is not possible now."""
+    pin = store.pin()
+    if pin is None:
+        return None
+    with ExitStack() as failed:
+        failed.callback(pin.close)
+        # The store checks each page that it reads for the pin.
+        kept = Kept(described(pin, pin.facts, ""), Sealing(pin, checks=False), pin=pin)
+        failed.pop_all()
+    return kept
 
 
 def _nothing(_: object) -> None:

@@ -7,7 +7,7 @@ slices, so that installing it does not delay a turn.
 """
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from attrs import define
 
@@ -15,6 +15,8 @@ from core.model.incremental import Steps
 from core.mvcc.state import State
 from net.disk import Disk, DiskFull, File
 from net.peers.limits import SYNC_BYTES
+from net.peers.packing import checksum_of, unpacked
+from net.peers.stream import Chunk, PackedChunk
 from net.store import files
 from net.store.errors import StoreError
 from net.store.installing import install
@@ -53,21 +55,33 @@ class Part:
         self._digest = b""
         """The SHA-256 that the sender appended."""
 
+    def take(self, chunks: Sequence[Chunk | PackedChunk]) -> None:
+        """Write the next chunks, all of one form. Raises StoreDamaged for a packed one."""
+        for chunk in chunks:
+            if isinstance(chunk, Chunk):
+                self.write(chunk.offset, chunk.data)
+            elif self._append(chunk.offset, unpacked(chunk)):
+                self._hashed.update(checksum_of(chunk.frame))
+
     def write(self, offset: int, data: bytes) -> None:
-        """Write the next chunk."""
+        """Write the next chunk of the plain form."""
+        self._hashed.update(self._append(offset, data))
+
+    def _append(self, offset: int, data: bytes) -> memoryview:
+        """Write the next bytes; return those of them that belong to the database."""
         assert offset == self._written, "INV-SNAPSHOT-CONTIGUOUS"
         if self._file is None:
             self._file = self.disk.create(self.path)
         content = memoryview(data)[: max(0, self.size_bytes - TRAILER_SIZE - offset)]
         if content:
             self._file.write(offset, content)
-            self._hashed.update(content)
         self._digest += data[len(content) :]
         self._written += len(data)
         self._unsynced += len(data)
         if self._unsynced >= SYNC_BYTES:
             self._file.datasync()
             self._unsynced = 0
+        return content
 
     def finish(self) -> None:
         """Make the file durable and close it. Raises StoreError if it is not what was sent."""

@@ -13,12 +13,12 @@ from array import array
 from collections.abc import Callable, Iterator
 from functools import cache
 from operator import mul
-from typing import Final
+from typing import Final, Protocol
 
 from net.disk import Disk, File
 from net.store import connection
 from net.store.connection import PAGE_SIZE
-from net.store.encrypted_file import BlockDamaged
+from net.store.encrypted_file import BlockDamaged, EncryptedFile
 from net.store.errors import StoreDamaged, StoreError
 
 PAGES_AT_ONCE = 128
@@ -30,6 +30,19 @@ _LOOK = (
     "SELECT place FROM page WHERE place < ?2"
     f" AND NOT verify_checksum(substr(?1, 1 + place * {PAGE_SIZE}, {PAGE_SIZE}))"
 )
+
+
+class Readable(Protocol):
+    """The part of a `File` that reads."""
+
+    @property
+    def path(self) -> str: ...
+
+    def read(self, offset: int, size_bytes: int) -> bytes: ...
+
+    def size_bytes(self) -> int: ...
+
+    def close(self) -> None: ...
 
 
 class PageCheck:
@@ -55,6 +68,27 @@ class PageCheck:
     def close(self) -> None:
         """Free its memory; harmless twice."""
         self._database.close()
+
+
+def read_checked(file: Readable, offset: int, size_bytes: int, check: PageCheck | None) -> bytes:
+    """Return bytes of a database whose pages are whole and have checksums. Raises StoreDamaged.
+
+    Pages of an encrypted file get their checksums here, since a receiver may store them without
+    encryption. `check` is None for those, and under a simulated VFS.
+    """
+    skipped = offset % PAGE_SIZE
+    first, end = offset // PAGE_SIZE, skipped + size_bytes
+    data = file.read(offset - skipped, end + -end % PAGE_SIZE)
+    if len(data) < end + -end % PAGE_SIZE:
+        raise StoreDamaged(f"{file.path} is cut short in page {first + len(data) // PAGE_SIZE + 1}")
+    if isinstance(file, EncryptedFile):
+        data = sealed(data)
+    elif check is not None:
+        for at in range(0, len(data) // PAGE_SIZE, PAGES_AT_ONCE):
+            if bad := check.bad(data[at * PAGE_SIZE : (at + PAGES_AT_ONCE) * PAGE_SIZE]):
+                page = first + at + bad[0] + 1
+                raise StoreDamaged(f"{file.path} is damaged: page {page} fails its checksum")
+    return data[skipped:end]
 
 
 def bad_pages(file: File, size_bytes: int, report: Callable[[int], None]) -> Iterator[int]:

@@ -40,7 +40,7 @@ class Backup:
 
 @attrs.frozen
 class Copied:
-    """A copied database file, not durable or hashed yet."""
+    """A copied database file, not durable or hashed yet. A pinned store has no `path`."""
 
     path: str
     size_bytes: int
@@ -57,12 +57,12 @@ class Sealing:
     Hash and page checksums are computed when the bytes are first read, so that sending a snapshot
     needs no separate pass. Any part may be read, repeatedly. One owner. Raises StoreError for a
     page with a wrong checksum; `checks` is False under another VFS. Pages of an encrypted file get
-    their checksums here, since the receiver may store them without encryption.
+    their checksums.
     """
 
     __slots__ = ("_check", "_database_bytes", "_file", "_hashed", "_looked", "size_bytes")
 
-    def __init__(self, file: File, *, checks: bool) -> None:
+    def __init__(self, file: pages.Readable, *, checks: bool) -> None:
         self._file = file
         self._database_bytes = file.size_bytes()
         assert self._database_bytes % SECTOR_SIZE == 0, "INV-SNAPSHOT-SHAPE"
@@ -77,7 +77,7 @@ class Sealing:
         pieces: list[bytes] = []
         if offset < self._looked:
             own = min(end, self._looked) - offset
-            pieces.append(self._read(offset, own))
+            pieces.append(self.pages(offset, own))
         while self._looked < min(end, self._database_bytes):
             at, data = self._looked, self._look()
             pieces.append(data[max(0, offset - at) : end - at])
@@ -85,6 +85,10 @@ class Sealing:
             beyond = max(0, offset - self._database_bytes)
             pieces.append(self.digest()[beyond : end - self._database_bytes])
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+
+    def pages(self, offset: int, size_bytes: int) -> bytes:
+        """Return checked bytes of the database, without hashing them."""
+        return pages.read_checked(self._file, offset, size_bytes, self._check)
 
     def digest(self) -> bytes:
         """Return the SHA-256 of the whole database; checks the rest first."""
@@ -98,20 +102,10 @@ class Sealing:
         if self._check is not None:
             self._check.close()
 
-    def _read(self, offset: int, size_bytes: int) -> bytes:
-        if not isinstance(self._file, EncryptedFile):
-            return self._file.read(offset, size_bytes)
-        skipped = offset % connection.PAGE_SIZE
-        end = skipped + size_bytes
-        whole = self._file.read(offset - skipped, end + -end % connection.PAGE_SIZE)
-        return pages.sealed(whole)[skipped:end]
-
     def _look(self) -> bytes:
         """Read the next bytes, hash them, and check their pages."""
         at = self._looked
-        data = self._read(at, min(READ_SIZE, self._database_bytes - at))
-        if self._check is not None and (bad := self._check.bad(data)):
-            raise pages.broken(self._file.path, at // connection.PAGE_SIZE + bad[0] + 1)
+        data = self.pages(at, min(READ_SIZE, self._database_bytes - at))
         self._hashed.update(data)
         self._looked += len(data)
         return data
@@ -125,14 +119,15 @@ def copied(disk: Disk, path: str, *, vfs: str | None) -> Copied:
         facts = meta.read(database)
     finally:
         database.close()
-    file = disk.open(path, writable=False)
-    try:
-        size = file.size_bytes()
-        first = file.read(0, READ_SIZE)
-    finally:
-        file.close()
+    with closing(disk.open(path, writable=False)) as file:
+        return described(file, facts, path)
+
+
+def described(file: pages.Readable, facts: Meta, path: str) -> Copied:
+    """Return the description of a database that does not change any more."""
+    size = file.size_bytes()
     known = f"{facts.member_id} {facts.index} {facts.term} {size} ".encode()
-    name = hashlib.sha256(known + first).digest()
+    name = hashlib.sha256(known + file.read(0, READ_SIZE)).digest()
     return Copied(path, size, facts.index, facts.term, facts.revision, name)
 
 

@@ -9,6 +9,7 @@ their own connections and never need the write lock; TRUNCATE runs on the writer
 
     any thread, during write()  checkpoint() durable_applied() backup() vacuum_into() querying()
                                 wal_bytes() unmoved_bytes() check_pages() check_wal() condemn()
+                                pin()
     the owner's thread only     everything else, checkpoint(truncate=True) too
     under a simulated VFS       everything on the owner's thread, between writes
 
@@ -22,7 +23,7 @@ are consecutive).
 import threading
 from collections import deque
 from collections.abc import Generator, Iterator
-from contextlib import closing, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from time import perf_counter_ns
 from typing import Any, Self
 
@@ -31,7 +32,7 @@ import attrs
 
 from core.model.incremental import IncrementalJob, Steps
 from net.disk import Disk, DiskFull
-from net.store import change_rows, connection, content, files, meta, moved, schema, seal
+from net.store import change_rows, connection, content, files, meta, moved, pinning, schema, seal
 from net.store.batch import AuthRow, Batch, ChangeRow, Identity, Meta, signed
 from net.store.connection import Database
 from net.store.content import StateFaults
@@ -46,6 +47,7 @@ from net.store.errors import (
     disk_errors,
     unless_closed,
 )
+from net.store.pinning import Pin, PinState
 from net.store.surface import Surface
 from net.store.wal import Frames, Hold
 from net.store.wal_checksums import first_bad_frame
@@ -101,6 +103,9 @@ class Store:
         self._frames = Frames()
         self._hold: Hold | None = None
         self._surface: Surface | None = None
+        self._pin: Pin | None = None
+        self._held_back_bytes = 0
+        """How much of the WAL the last checkpoint left there for the pin."""
         self._checkpointed_ns = perf_counter_ns()
         self.damage: str | None = None
         """The first damage that was found since the opening."""
@@ -339,7 +344,8 @@ class Store:
 
         PASSIVE, in any thread, during writes; returns 0 after `close`. With `truncate` it also
         empties the WAL, on the owner's thread, unless another program's reader prevents that.
-        Raises DiskFull if the database file cannot grow: the WAL then keeps everything.
+        Raises DiskFull if the database file cannot grow: the WAL then keeps everything. While the
+        store is pinned it only syncs the WAL, or ends the pin if that has grown too long.
         """
         if self._checkpointing.acquire(blocking=False):
             try:
@@ -350,12 +356,14 @@ class Store:
                 # Busy: a reader or a checkpoint of another process. The next attempt finds the
                 # same frames.
                 with suppress(StoreDamaged), self._using(), suppress(apsw.BusyError):
-                    self._move_wal(truncate=truncate)
+                    if not self._stays_pinned():
+                        self._move_wal(truncate=truncate)
             finally:
                 self._checkpointing.release()
         return self.durable_applied()
 
-    def _move_wal(self, *, truncate: bool) -> None:
+    def _move_wal(self, *, truncate: bool) -> bool:
+        """Checkpoint; return whether the file has all that was committed when this began."""
         if perf_counter_ns() - self._checkpointed_ns >= FRESH_WAL_NS:
             self._check_wal()
         self._checkpointed_ns = perf_counter_ns()
@@ -365,10 +373,74 @@ class Store:
             self._frames.checkpointed(frames, moved)
         if frames == moved:
             self._found_wal = False
+        return frames == moved
+
+    def pin(self) -> Pin | None:
+        """Keep the file at the current state, to be read as a snapshot: see `net.store.pinning`.
+
+        Return None if it is pinned already, or another reader holds an older state. Raises
+        DiskFull, StoreDamaged and StoreClosed.
+        """
+        with self._checkpointing, self._using():
+            if self._is_closed:
+                raise StoreClosed(self.path)
+            if self._stays_pinned():
+                return None
+            self._check_wal()
+            self._checkpointed_ns = perf_counter_ns()
+            for _ in range(pinning.ATTEMPTS):
+                with suppress(apsw.BusyError):
+                    self._pin = self._try_to_pin()
+                if self._pin is not None:
+                    break
+            return self._pin
+
+    def _try_to_pin(self) -> Pin | None:
+        with ExitStack() as failed:
+            reader = None
+            if self._is_real:
+                reader = failed.enter_context(closing(connection.reader(self.path, self._vfs)))
+                reader.run("BEGIN; SELECT count(*) FROM sqlite_schema")
+            # No checkpoint passes a reader. If this one moves all, the file has the reader's state.
+            if not self._move_wal(truncate=False):
+                return None
+            view = reader or self._committed()
+            size_bytes = view.number("PRAGMA page_count") * connection.PAGE_SIZE
+            pin = Pin(self.path, meta.read(view), size_bytes, reader, self._read_pinned)
+            failed.pop_all()
+        return pin
+
+    def _read_pinned(self, pin: Pin, offset: int, size_bytes: int) -> bytes:
+        with self._checkpointing, self._using():
+            if pin.state is not PinState.HELD:
+                raise StoreClosed(self.path)
+            assert pin is self._pin, "INV-PIN-UNCHANGED"
+            return self._opened_surface().read(offset, size_bytes)
+
+    def _stays_pinned(self) -> bool:
+        """End a pin whose WAL has no more room; return whether one is held. Needs the lock."""
+        pin = self._pin
+        if pin is None:
+            return False
+        wal_bytes = self._frames.unmoved * connection.PAGE_SIZE
+        if not pin.has_room_for(wal_bytes, self._disk.free_bytes(self._directory)):
+            pin.end(PinState.OUTGROWN)
+        if pin.state is PinState.HELD:
+            self._held_back_bytes = wal_bytes
+            return True
+        self._unpin()
+        return False
+
+    def _unpin(self) -> None:
+        if self._pin is not None:
+            self._pin.close()
+        self._pin, self._held_back_bytes = None, 0
 
     def unmoved_bytes(self) -> int:
         """Return the size of the WAL to checkpoint: it decides when a PASSIVE one is due."""
-        return self._frames.unmoved * connection.PAGE_SIZE
+        pin = self._pin
+        is_pinned = pin is not None and pin.state is PinState.HELD
+        return self._frames.unmoved * connection.PAGE_SIZE - is_pinned * self._held_back_bytes
 
     def wal_used_bytes(self) -> int:
         """Return the size of the commits in the WAL; it starts again once all are checkpointed."""
@@ -402,9 +474,14 @@ class Store:
                 raise StoreClosed(self.path)
             if not self._is_real:
                 return None
-            if self._surface is None:
-                self._surface = Surface(self._disk, self.path, is_encrypted=self._is_encrypted)
-            return self._surface.check(first)
+            return self._opened_surface().check(first)
+
+    def _opened_surface(self) -> Surface:
+        if self._surface is None:
+            self._surface = Surface(
+                self._disk, self.path, is_encrypted=self._is_encrypted, is_real=self._is_real
+            )
+        return self._surface
 
     def check_wal(self) -> None:
         """Check the frames that are not in the file yet, before a copy. Raises StoreDamaged."""
@@ -434,6 +511,11 @@ class Store:
                 yield
         except StoreDamaged as error:
             self.condemn(str(error))
+            raise
+        except DiskFull:
+            # The number of free bytes knows nothing of quotas.
+            if (pin := self._pin) is not None:
+                pin.end(PinState.OUTGROWN)
             raise
 
     def _require_sound(self) -> None:
@@ -498,9 +580,11 @@ class Store:
         """Write a defragmented copy as another generation, durably; it is not in use yet.
 
         The caller switches to it by a journal frame and opens it. Later writes to this generation
-        are not in the copy: hold them back, or replay them from the journal.
+        are not in the copy: hold them back, or replay them from the journal. It ends a pin.
         """
         assert generation != self.generation, "INV-STORE-NEVER-REPLACED"
+        with self._checkpointing:
+            self._unpin()  # Else the switch would have to checkpoint a long WAL between two turns.
         self.check_wal()
         path = files.state_path(self._directory, generation)
         files.sweep(self._disk, path)
@@ -546,6 +630,7 @@ class Store:
         write them without checksums.
         """
         with self._checkpointing, suppress(DiskFull), disk_errors(self.path):
+            self._unpin()
             self._committed()
             if self._hold is not None and not self._is_closed:
                 self._hold.close()

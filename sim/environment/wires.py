@@ -35,7 +35,8 @@ STALLED: Final = 0.8
 """Share of the connections that stall, of those whose pair has no stalled one."""
 SYN_US: Final = 1_000_000
 """Interval at which a dial is repeated while the other machine is off."""
-STREAM: Final = ("", "offer", "accept", "snapshot", "taken", "end", "stop")
+STREAM: Final = ("", "offer", "accept", "snapshot", "taken", "end", "stop", "accept", "snapshot")
+"""What each kind of message of `net.peers.stream` is called; the last two are the packed form."""
 """The names of a snapshot's messages in traces, by their first byte."""
 _NAMES: Final = {
     1: "question", 2: "answer", channels.REFUSE: "refusal", channels.PING: "ping",

@@ -2,7 +2,8 @@
 
 Three members run the shipped `net.peers.snapshots` on real SQLite. The fuzzer is their links, their
 helper threads and their engines. An interrupted transfer continues where it was, and a silent one
-ends in time. After the faults each transfer succeeds at once, and no file is left.
+ends in time. A pinned file does not change, and its WAL stays within its limit. After the
+faults each transfer succeeds at once, and no file is left.
 """
 
 from collections import deque
@@ -21,6 +22,7 @@ from net.encryption.keys import Key, Keyring
 from net.peers import snapshots, staging, stream
 from net.peers.frames import FrameError
 from net.peers.limits import BACKUP_KEPT_MS, NO_ROOM_AGAIN_MS, STALL_MS
+from net.store import pinning
 from sim.environment.swapping import swapped
 from sim.environment.vfs import deterministic_sqlite
 from sim.fuzzers.core_fuzzer import CONFIG
@@ -31,7 +33,7 @@ _IDS: Final = (1, 2, 3)
 _ROUNDS_MAX: Final = 2_000
 _MALFORMED: Final = (
     b"", b"\1" + bytes(20), b"\2" + bytes(9), b"\3" + bytes(15), b"\5" + bytes(8) + b"\2",
-    b"\6" + bytes(9), b"\7" + bytes(8),
+    b"\6" + bytes(9), b"\7" + bytes(8), b"\10" + bytes(19), b"\11" + bytes(8),
 )  # fmt: skip
 
 
@@ -50,6 +52,10 @@ class TransfersFuzzer(Fuzzer):
             (stream, "WINDOW_BYTES", read_bytes * self.pick(1, 2, 8)),
             (staging, "SYNC_BYTES", self.pick(20_000, 1 << 20)),
             (snapshots, "LOAD_SLICES", self.pick(1, 16)),
+            # Without the mark members use the plain form, as with a release up to 0.1.1.
+            (snapshots, "OFFERS_PACKED", self.pick(0, *[stream.OFFERS_PACKED] * 2)),
+            (pinning, "ATTEMPTS", self.pick(0, 1, 1, 1)),
+            (pinning, "WAL_BYTES_MIN", self.pick(0, 30_000, 1 << 20)),
         ):
             self.cleanup.enter_context(swapped(module, name, value))
         self._log, self._newest = Log(), Node(State(), CONFIG)
@@ -76,6 +82,7 @@ class TransfersFuzzer(Fuzzer):
             self._decide: 6, self._wait: 4, self._serve: 2, self._break: 2, self._damage: 2,
             self._lose: 1, self._garble: 0.5, self._fill_disk: 2, self._rot: 2,
             self._defragment: 1, self._hold_store: 1, self._interrupt: 3, self._stall: 1,
+            self._checkpoint: 5,
         }  # fmt: skip
 
     def finish(self) -> None:
@@ -124,6 +131,15 @@ class TransfersFuzzer(Fuzzer):
         if not sender.applied_index or self.odds(0.5):
             sender.catch_up()
         sender.request(target, self.pick(1, sender.applied_index))
+
+    def _checkpoint(self) -> None:
+        """Write to a store and checkpoint it, often in the middle of a transfer."""
+        source, target = self._pair()
+        if self.odds(0.5):
+            self._send_part(source, target)
+        for _ in range(self.pick(1, 1, 4)):
+            self._write()
+            self._members[source].checkpoint()
 
     def _go_on(self) -> None:
         for _ in range(self.pick(1, 2, 3, 8)):
@@ -238,7 +254,7 @@ class TransfersFuzzer(Fuzzer):
         source, target = pair = self._pair()
         wire = self._wires[pair]
         for _ in range(12):
-            if wire and type(stream.decode(wire[0])) is stream.Chunk:
+            if wire and isinstance(stream.decode(wire[0]), stream.Chunk | stream.PackedChunk):
                 return pair
             if wire:
                 self._carry(source, target)

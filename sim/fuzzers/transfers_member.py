@@ -25,12 +25,24 @@ from net.observe.telemetry import SILENT
 from net.peers import stream
 from net.peers.limits import BACKUP_KEPT_MS, LOAD_BYTES_PER_MS, STALL_MS
 from net.peers.links import Links
-from net.peers.snapshots import Snapshots
+from net.peers.snapshots import Kept, Snapshots
 from net.peers.staging import Stager
-from net.peers.stream import Accept, Chunk, End, SnapshotOffer, SnapshotWritten, Stop
+from net.peers.stream import (
+    Accept,
+    AcceptPacked,
+    Chunk,
+    End,
+    PackedChunk,
+    SnapshotOffer,
+    SnapshotWritten,
+    Stop,
+)
+from net.store import pinning
 from net.store.batch import Identity
+from net.store.connection import PAGE_SIZE
 from net.store.errors import StoreClosed, StoreDamaged
-from net.store.files import state_path
+from net.store.files import state_path, wal_path
+from net.store.pinning import Pin, PinState
 from net.store.store import Store
 from server.process.recover import Directory, load_received
 from sim.environment.disk import SimDisk
@@ -126,6 +138,10 @@ class TransferMember:
         self._result: Callable[[], None] | None = None
         self._quota_bytes: int | None = None
         self._rotten: set[str] = set()
+        self._pins: list[Pin] = []
+        self._pinned_image = b""
+        """The store's file when the last pin began."""
+        self._pinned_wal_bytes = 0
 
     @property
     def applied_index(self) -> int:
@@ -155,13 +171,29 @@ class TransferMember:
         """Ask for a transfer, as the engine does."""
         self._run.note(self.id, "is to send", peer, "index", index, "or later")
         self._requests.setdefault(peer, _Request(index))
+        self._watching_copies(lambda: self.snapshots.send(peer, index))
+
+    def _watching_copies(self, step: Callable[[], None]) -> None:
         jobs = self.snapshots.jobs
         count = len(jobs)
-        self.snapshots.send(peer, index)
+        step()
         if any(job.kind == "snapshot" for job, _ in jobs[count:]):
             has_room = self._disk.free_bytes(_DATA) > self.store.size_bytes()
             assert has_room, "it begins a copy that would fill its disk"
             assert not self.is_defragmenting, "it copies a store that is about to be replaced"
+
+    def checkpoint(self) -> None:
+        """Apply the whole log, write it to the store, and checkpoint that, as the driver does."""
+        self._run.note(self.id, "checkpoints")
+        self.catch_up()
+        self.flush_now(0)
+        self._result_of(self.store.checkpoint)
+        if self._pins and (pin := self._pins[-1]).state is PinState.HELD:
+            assert self._disk.image(pin.path) == self._pinned_image, "a pinned file changes"
+            limit_bytes = max(pinning.WAL_BYTES_MIN, pin.size_bytes() // pinning.WAL_SHARE)
+            grown_bytes = self._disk.size_bytes(wal_path(self._disk, pin.path))
+            grown_bytes -= self._pinned_wal_bytes
+            assert grown_bytes <= 1.1 * limit_bytes + PAGE_SIZE, "a pin lets the WAL grow for ever"
 
     def work(self) -> bool:
         """Run the next job, or deliver its result; return False if there is neither."""
@@ -170,7 +202,14 @@ class TransferMember:
             deliver()
         elif self.snapshots.jobs:
             job, then = self.snapshots.jobs.pop(0)
-            self._result = partial(then, self._result_of(job.run))
+            result = self._result_of(job.run)
+            self._result = partial(then, result)
+            if job.kind == "pin":
+                self._result = partial(self._watching_copies, self._result)
+            if isinstance(result, Kept) and result.pin is not None:
+                self._pins.append(result.pin)
+                self._pinned_image = self._disk.image(result.pin.path)
+                self._pinned_wal_bytes = self.store.wal_bytes()
             self._run.note(self.id, "runs the job", job.kind)
         else:
             return False
@@ -205,13 +244,13 @@ class TransferMember:
         self._run.note(self.id, "gets from", peer, _brief(message))
         if isinstance(message, SnapshotOffer):
             self._offers[peer] = message
-        elif isinstance(message, Chunk):
+        elif isinstance(message, Chunk | PackedChunk):
             if is_damaged and part and (part.sender, part.offer.stream) == (peer, message.stream):
                 part.damaged_at.append(message.offset)
         elif request and request.offer and request.offer.stream == message.stream:
             if not isinstance(message, Stop):  # It names a stream of the other direction.
                 request.heard_ms = self._now_ms
-            if isinstance(message, Accept):
+            if isinstance(message, Accept | AcceptPacked):
                 request.sent_bytes = message.offset
             request.may_end = isinstance(message, End)
         self.snapshots.arrived(peer, body)
@@ -248,8 +287,10 @@ class TransferMember:
 
     def rot_copy(self) -> None:
         """Flip a bit in the copy that it sends, if encrypted: simulated pages have no checksum."""
-        if self._is_encrypted and any(each.offer for each in self._requests.values()):
-            path = min((each for each in self._disk.paths() if "-sent-" in each), key=_number_in)
+        copies = [each for each in self._disk.paths() if "-sent-" in each]
+        is_sending = any(each.offer for each in self._requests.values())
+        if self._is_encrypted and is_sending and copies and not self.snapshots.jobs:
+            path = min(copies, key=_number_in)
             self._run.note("a bit flips in", path, "of", self.id)
             self._disk.flip_bit(path, len(self._disk.image(path)) // 2, 0)
             self._rotten.add(path)
@@ -263,6 +304,7 @@ class TransferMember:
         """Require that nothing is left of any transfer."""
         same("transfers without a report", list(self._requests), [])
         assert not self.is_receiving, "it refuses defragmentations and snapshots for ever"
+        assert all(each.state is not PinState.HELD for each in self._pins), "a pin is left"
         files = {*self._disk.paths(), *self._disk.open_files.values()}
         same("files left", sorted(each for each in files if self.store.path not in each), [])
         counts = [self.metrics.peer(peer) for peer in self._wires]
@@ -296,13 +338,17 @@ class TransferMember:
                 assert offer.index >= request.index, "it offers a state before the wanted one"
                 same("term of the offer", offer.term, self._log.packs[offer.index - 1].term)
                 request.offer, request.heard_ms = offer, self._now_ms
-            case Chunk(_, offset, data):
-                self._requests[peer].sent_bytes = offset + len(data)
+            case Chunk() | PackedChunk() as chunk:
+                self._requests[peer].sent_bytes = chunk.offset + chunk.size_bytes
             case Stop():
                 is_due = self._now_ms >= self._requests[peer].stalls_ms
-                assert is_due or self._rotten, "it gives up a sound transfer early"
+                is_lost = any(
+                    each.state is PinState.OUTGROWN or each.path != self.store.path
+                    for each in self._pins[-2:]
+                )
+                assert is_due or is_lost or self._rotten, "it gives up a sound transfer early"
                 self._requests[peer].may_end = True
-            case Accept(_, offset):
+            case Accept(_, offset) | AcceptPacked(_, offset):
                 self._accepted(peer, offset)
             case SnapshotWritten(_, offset):
                 assert self._part is not None, "it writes what it has not accepted"
@@ -352,4 +398,6 @@ def _number_in(path: str) -> int:
 
 
 def _brief(message: stream.Message) -> object:
+    if isinstance(message, PackedChunk):
+        return message._replace(frame=b"")
     return message._replace(data=b"") if isinstance(message, Chunk) else message

@@ -37,6 +37,8 @@ from net.raft.replicator import Entry, RaftInput, RaftOutput, SnapshotTaken
 from net.raft.roles.votes import Votes
 from net.store import content, files, moved, rendering
 from net.store.encrypted_file import EncryptedFile
+from net.store.pinning import Pin
+from net.store.store import Store
 from server.backups.claim import Claim
 from server.process import recover
 from server.trust import tokens
@@ -298,6 +300,31 @@ def stops_end_both_directions() -> Generator[None]:
             snapshots.link_down(peer)
 
     with swapped(Snapshots, "arrived", thorough):
+        yield
+
+
+@found_by("transfers", budget=20)
+def checkpoints_ignore_pins() -> Generator[None]:
+    """A checkpoint writes to the store's file while that is sent: the snapshot mixes two states."""
+    checkpoint = Store.checkpoint
+
+    def careless(store: Store) -> int:
+        if store._pin is not None and not store.is_closed:
+            store._move_wal(truncate=False)
+        return checkpoint(store)
+
+    with swapped(Store, "checkpoint", careless):
+        yield
+
+
+@found_by("transfers", budget=40)
+def pins_are_never_outgrown() -> Generator[None]:
+    """The WAL of a store that is being sent grows without a limit, for a receiver that hangs."""
+
+    def boundless(*_: object) -> bool:
+        return True
+
+    with swapped(Pin, "has_room_for", boundless):
         yield
 
 

@@ -54,14 +54,16 @@ class Trial:
         leader = self.leader()
         self._strike([leader, (leader + 1) % len(self.connections)])
 
-    def leave_behind(self, mebibytes: int) -> int:
-        """SIGKILL a follower; start it again after so many bytes were written.
+    def leave_behind(self, mebibytes: int, behind: int | None = None) -> int:
+        """SIGKILL a member, by default a follower; start it again after so many bytes were written.
 
         Return its number.
         """
-        leader = self.leader()
-        behind = (leader + 1) % len(self.connections)
+        if behind is None:
+            behind = (self.leader() + 1) % len(self.connections)
         self._kill(behind)
+        self.wait_flow()
+        leader = self.leader()
         writer = self.recorder.process()
         for number in range(mebibytes):
             put = Put("big", sys.intern(f"{number}".ljust(MEBIBYTE)))

@@ -17,9 +17,9 @@ from pathlib import Path
 import pytest
 
 from server.version import TRINE_BUILD
-from tests.cluster.test_leader_faults import passed
+from tests.cluster.test_leader_faults import MEBIBYTES, passed
 from tests.cluster.trial import under_load
-from tests.released.checkout import PREVIOUS, AbsentError, lay_out
+from tests.released.checkout import COMMITS, PREVIOUS, AbsentError, lay_out
 from tests.released.observing import hash_of
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
@@ -79,6 +79,24 @@ def test_members_of_the_previous_release_work_beside_this_one_and_are_told_apart
         trial.kill_leader()
         trial.restart(1, previous)
         passed(trial, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", COMMITS)
+@pytest.mark.parametrize("sends", [True, False], ids=["sends", "receives"])
+def test_a_member_of_a_release_exchanges_snapshots_with_this_one(
+    tmp_path: Path, release: str, sends: bool
+) -> None:
+    try:
+        old = lay_out(tmp_path / "old", release)
+    except AbsentError as error:
+        pytest.skip(str(error))
+    checkouts = (old, old, TODAY) if sends else (TODAY, TODAY, old)
+    with under_load(tmp_path, 3, seed=8, clients=2, checkouts=checkouts) as trial:
+        trial.leave_behind(MEBIBYTES, 2)
+        assert trial.member(2).log_lines("took over a snapshot")
+        assert not trial.member(2).log_lines("discarded a received snapshot")
+        passed(trial, None)
 
 
 def test_new_and_upgraded_members_answer_with_the_hash_of_a_released_one(

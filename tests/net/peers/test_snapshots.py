@@ -4,23 +4,23 @@ import itertools
 import json
 from collections.abc import Iterator
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from core.model.operations import Put
 from net.disk import DiskFull
-from net.peers import staging
-from net.peers.limits import BACKUP_KEPT_MS, PACE_MS, STALL_MS
+from net.peers import pacing, snapshots, staging
+from net.peers.limits import BACKUP_KEPT_MS, STALL_MS
 from net.peers.staging import Part
-from net.peers.stream import Chunk, Outgoing
+from net.peers.stream import Chunk, Outgoing, PackedChunk
+from net.store import pinning
 from net.store.seal import copied
 from net.store.store import Store
 from tests.support.peer_world import PeerMember, PeerWorld, SmallDisk
 from tests.support.rotting import flip
 
 pytestmark = pytest.mark.full
-
-VALUE = bytes(200_000)
 
 
 def keys(member: PeerMember) -> list[bytes]:
@@ -32,7 +32,7 @@ def keys(member: PeerMember) -> list[bytes]:
 def write(leader: PeerMember, world: PeerWorld, count: int, *, first: int = 0) -> None:
     """Put this many keys, each in its own pack."""
     for number in range(first, first + count):
-        leader.offer(Put(b"%d" % number, VALUE))
+        leader.offer(Put(b"%d" % number, Random(number).randbytes(200_000)))
         world.run(10)
     world.run(100)
 
@@ -61,8 +61,24 @@ def lagging(world: PeerWorld) -> tuple[PeerMember, int]:
     return leader, away
 
 
-def test_a_member_far_behind_gets_a_snapshot_and_what_came_after(world: PeerWorld) -> None:
+@pytest.fixture
+def copying(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No store can be pinned, as while another reader holds an older state."""
+    monkeypatch.setattr(pinning, "ATTEMPTS", 0)
+
+
+@pytest.fixture(params=["packed", "plain"])
+def form(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.param == "plain":
+        monkeypatch.setattr(snapshots, "OFFERS_PACKED", 0)
+
+
+@pytest.mark.usefixtures("form")
+def test_a_member_far_behind_gets_a_snapshot_from_a_leader_without_room_for_a_copy(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
     leader, away = lagging(world)
+    monkeypatch.setattr(SmallDisk, "free_bytes", lambda *_: 1 << 20)
     world.begin(away, range(1, 4))
     world.run(3_000)
     back = world.wholes[away]
@@ -71,9 +87,32 @@ def test_a_member_far_behind_gets_a_snapshot_and_what_came_after(world: PeerWorl
     assert back.driver.node.state.state_hash() == leader.driver.node.state.state_hash()
     assert back.jobs_done["stage"] == 1
     assert not back.busy.is_receiving
+    assert "snapshot" not in leader.jobs_done
+    assert leader.driver.store.pin() is not None, "the pin outlasts its transfer"
     world.close()
 
 
+def test_writes_that_outgrow_the_pin_make_the_leader_send_a_copy(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    leader, away = lagging(world)
+    monkeypatch.setattr(pinning, "WAL_BYTES_MIN", 0)
+    monkeypatch.setattr("net.peers.stream.WINDOW_BYTES", 1 << 20)
+    world.begin(away, range(1, 4))
+    back = world.wholes[away]
+    back.holds_jobs = True
+    world.run(2_000)
+    write(leader, world, 10, first=30)
+    leader.driver.flush_now(world.now_ms)
+    leader.driver.store.checkpoint()
+    back.holds_jobs = False
+    world.run(4_000)
+    assert (len(keys(back)), backups(leader)) == (40, ["snapshot-sent-1.tmp"])
+    assert "took too much room" in "".join(world.nodes[leader.id].lines)
+    world.close()
+
+
+@pytest.mark.usefixtures("copying")
 def test_a_copy_that_rots_before_it_is_sent_is_made_again(world: PeerWorld, monkeypatch) -> None:
     leader, away = lagging(world)
 
@@ -93,6 +132,7 @@ def test_a_copy_that_rots_before_it_is_sent_is_made_again(world: PeerWorld, monk
     world.close()
 
 
+@pytest.mark.usefixtures("form")
 def test_a_stream_that_breaks_goes_on_where_it_was(world: PeerWorld) -> None:
     leader, away = lagging(world)
     world.breaks_after = 2_500_000
@@ -104,7 +144,7 @@ def test_a_stream_that_breaks_goes_on_where_it_was(world: PeerWorld) -> None:
     world.run(3_000)
     assert keys(back) == [b"%d" % number for number in range(30)]
     assert back.jobs_done["stage"] == 1
-    assert backups(leader) == ["snapshot-sent-1.tmp"]
+    assert (leader.jobs_done["pin"], backups(leader)) == (1, [])
     told = [json.loads(line) for line in world.nodes[away].lines]
     begun = [line["from-byte"] for line in told if line["msg"] == "receiving a snapshot"]
     assert len(begun) > 2
@@ -140,21 +180,31 @@ def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
     world.close()
 
 
-def test_pieces_of_a_snapshot_are_paced_while_clients_are_served(world: PeerWorld) -> None:
+@pytest.mark.parametrize(("took_ms", "pause_ms"), [(16, 0), (17, 8)])
+def test_reads_of_a_snapshot_pause_while_clients_wait_too_long(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch, took_ms: int, pause_ms: int
+) -> None:
     leader, away = lagging(world)
+    monkeypatch.setattr(pacing, "INTERVAL_MS", 0)
+    monkeypatch.setattr(pacing, "PAUSE_US_MAX", 8_000)
+    read_packed = Outgoing.read_packed
+
+    def beside_a_client(outgoing: Outgoing, frames: list[tuple[int, bytes]]) -> list[PackedChunk]:
+        leader.driver.metrics.observe_request("Put", took_ms * 1000, ok=True)
+        return read_packed(outgoing, frames)
+
+    monkeypatch.setattr(Outgoing, "read_packed", beside_a_client)
     world.begin(away, range(1, 4))
     read_at: list[int] = []
     while away not in world.wholes or not keys(world.wholes[away]):
-        leader.driver.metrics.put_total += 1
         world.run(1, step_ms=1)
         read_at += [world.now_ms] * (leader.jobs_done.get("read", 0) - len(read_at))
         assert len(read_at) < 100
-    pauses = [after - before for before, after in itertools.pairwise(read_at)]
-    assert len(pauses) > 10
-    assert min(pauses) == PACE_MS
+    assert max(after - before for before, after in itertools.pairwise(read_at)) == pause_ms
     world.close()
 
 
+@pytest.mark.usefixtures("copying")
 def test_two_members_far_behind_share_one_backup(tmp_path: Path) -> None:
     world = PeerWorld(tmp_path, 5, kept_entries=0)
     leader = world.leader()
@@ -175,22 +225,30 @@ def test_two_members_far_behind_share_one_backup(tmp_path: Path) -> None:
     world.close()
 
 
+@pytest.mark.usefixtures("form")
 def test_a_snapshot_that_is_damaged_under_way_is_refused_and_sent_again(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, away = lagging(world)
-    read = Outgoing.read
+    read, read_packed = Outgoing.read, Outgoing.read_packed
     damage = [b"\xff"]
 
     def bent(outgoing: Outgoing, data: bytes) -> list[Chunk]:
         return read(outgoing, damage.pop() + data[1:] if damage else data)
 
+    def bent_packed(outgoing: Outgoing, frames: list[tuple[int, bytes]]) -> list[PackedChunk]:
+        size_bytes, frame = frames[0]
+        if damage:
+            frame = frame[:100_000] + damage.pop() + frame[100_001:]
+        return read_packed(outgoing, [(size_bytes, frame), *frames[1:]])
+
     monkeypatch.setattr(Outgoing, "read", bent)
+    monkeypatch.setattr(Outgoing, "read_packed", bent_packed)
     world.begin(away, range(1, 4))
     world.run(8_000)
     back = world.wholes[away]
     assert keys(back) == [b"%d" % number for number in range(30)]
-    assert back.jobs_done["stage"] == 2
+    assert back.driver.metrics.peer(world.leader().id).snapshot_receive_failures == 1
     assert "discarded a received snapshot" in "".join(world.nodes[away].lines)
     world.close()
 
@@ -208,7 +266,7 @@ def test_a_member_that_copies_its_store_takes_no_snapshot_meanwhile(world: PeerW
     world.close()
 
 
-@pytest.mark.parametrize("what", ["write", "finish", "install"])
+@pytest.mark.parametrize("what", ["take", "finish", "install"])
 def test_a_disk_without_room_keeps_nothing_of_a_snapshot_and_gets_it_later(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch, what: str
 ) -> None:
@@ -233,8 +291,9 @@ def test_a_disk_without_room_keeps_nothing_of_a_snapshot_and_gets_it_later(
     world.close()
 
 
+@pytest.mark.usefixtures("copying")
 @pytest.mark.parametrize("free_bytes", [1 << 20, 1 << 40], ids=["no space", "a quota"])
-def test_a_leader_without_room_for_a_copy_says_so_and_does_not_keep_filling_its_disk(
+def test_a_leader_without_pin_and_room_for_a_copy_says_so_and_does_not_keep_filling_its_disk(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch, free_bytes: int
 ) -> None:
     leader, away = lagging(world)
