@@ -171,6 +171,9 @@ class ChangeLog:
             entry = self._entry(revision)
             return entry[-1].number if entry else 0
 
+        for near in (low, low + 1):  # A cursor goes on where it was.
+            if near <= self.last and last_number(near) >= number:
+                return near
         return low + bisect_left(range(low, self.last + 1), number, key=last_number)
 
     def exchange(self, version: Version) -> None:

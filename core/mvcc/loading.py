@@ -6,7 +6,6 @@ caller deletes them.
 """
 
 from bisect import bisect_left, bisect_right
-from collections import deque
 from collections.abc import Collection, Iterable, Sequence
 from itertools import chain, compress, islice
 from operator import attrgetter, itemgetter
@@ -185,7 +184,6 @@ class _Loader:
         replaced = self._make_newest(keys, versions)
         sizes = [0] * len(rows)
         if is_any_replaced := any(replaced):
-            prefetch(replaced, 1)
             sizes = self._count(replaced, list(compress(keys, replaced)), -1)
             visible = bisect_right(mods, self._compact)
             self.dead += map(_number, filter(None, replaced[:visible]))
@@ -209,9 +207,10 @@ class _Loader:
         """Make each version the newest of its key; return what each replaces."""
         newest = self._newest
         wanted = len(newest) + len(keys)
-        deque(map(newest.setdefault, keys, versions), maxlen=0)
+        found = list(map(newest.setdefault, keys, versions))
         if len(newest) == wanted:  # As in most chunks of a recently compacted store.
             return [None] * len(keys)
+        prefetch(found, 1)
         replaced: list[Version | None] = []
         for key, version in zip(keys, versions, strict=True):
             previous = newest[key]

@@ -10,6 +10,7 @@ INV-ACCOUNT-EXACT.
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
@@ -53,6 +54,12 @@ class Rule(NamedTuple):
 
 
 RULE = Rule()
+
+_PART_CHANGES = 128
+"""Changes are fetched so many at a time: a slice of large values ends long before its count."""
+
+_Due = tuple[Version, list[Version] | None]
+"""A change, and the history of its key unless it is known to have replaced nothing."""
 
 _number = attrgetter("number")
 _value_size = attrgetter("value_size")
@@ -137,40 +144,60 @@ class DeltaCursor:
         """Do one slice. `newest`: the number of the newest change."""
         rule = RULE
         last = newest - rule.recent_changes
-        changes = log.after(self._revision, self._number, rule.slice_changes)
-        del changes[bisect_left(changes, last + 1, key=_number) :]
-        if changes:
-            self._take(changes, log, history)
-        else:
+        due = _due(log, history, self._revision, self._number, last)
+        if (first := next(due, None)) is None:
             self._number = max(self._number, last)
+        else:
+            self._take(first[0], chain([first], due), log)
         self.due_at = self._number + rule.recent_changes + rule.waiting_changes + self._postponed
 
-    def _take(
-        self, changes: list[Version], log: ChangeLog, history: Mapping[bytes, list[Version]]
-    ) -> None:
+    def _take(self, first: Version, due: Iterator[_Due], log: ChangeLog) -> None:
         rule = RULE
         size = made = 0
-        change = changes[0]
-        prefetch(changes, 1)
-        prefetch([history.get(each.key) for each in changes if each.version != 1], 3)
-        for change in changes:
-            if change.version == 1 or (older := history.get(change.key)) is None:
+        change = first
+        for change, older in due:
+            if older is None:
                 continue
-            place = len(older) - 1
-            if older[place].number >= change.number:
-                place = bisect_left(older, change.number, key=_number) - 1
-            if place < 0 or (whole := older[place]).value_size < rule.value_bytes_min:
+            place = _place_before(older, change)
+            if place < 0 or (value_size := older[place].value_size) < rule.value_bytes_min:
                 continue
             if (smaller := _as_delta(older, place, change)) is not None:
                 older[place] = smaller
                 log.exchange(smaller)
-                made += whole.value_size
-            size += whole.value_size
+                made += value_size
+            size += value_size
             if size >= rule.slice_bytes:
                 break
         self._revision, self._number = change.mod, change.number
         if 100 * made <= rule.saved_percent_min * size and change.version > 1:
-            self._number += rule.skipped_slices * (change.number - changes[0].number)
+            self._number += rule.skipped_slices * (change.number - first.number)
+
+
+def _due(
+    log: ChangeLog, history: Mapping[bytes, list[Version]], revision: int, number: int, last: int
+) -> Iterator[_Due]:
+    """Yield a slice of the changes after the one at `revision` and `number`, up to `last`."""
+    for left in range(RULE.slice_changes, 0, -_PART_CHANGES):
+        changes = log.after(revision, number, min(left, _PART_CHANGES))
+        del changes[bisect_left(changes, last + 1, key=_number) :]
+        if not changes:
+            return
+        prefetch(changes, 1)
+        histories = [None if each.version == 1 else history.get(each.key) for each in changes]
+        prefetch(histories, 1)
+        yield from zip(changes, histories, strict=True)
+        revision, number = changes[-1].mod, changes[-1].number
+
+
+def _place_before(older: list[Version], change: Version) -> int:
+    """Return the place of the version that a change replaced; -1 if it is compacted."""
+    # A key's puts are numbered, so the place follows from the last one, unless a delete came since.
+    guess = len(older) - 2 - older[-1].version + change.version
+    if 0 <= guess < len(older) - 1 and older[guess + 1] is change:
+        return guess
+    if older[-1].number < change.number:
+        return len(older) - 1
+    return bisect_left(older, change.number, key=_number) - 1
 
 
 def _as_delta(older: list[Version], place: int, successor: Version) -> Version | None:

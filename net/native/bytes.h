@@ -13,18 +13,49 @@ static inline bool are_equal(Span one, Span other) {
   return one.size == other.size && (!one.size || !memcmp(one.start, other.start, one.size));
 }
 
-// Returns the offset of the first occurrence of `part`; -1 if there is none.
+// Sixteen bytes, which every processor of 64 bits compares at once.
+typedef uint8_t Sixteen __attribute__((vector_size(16)));
+
+static inline Sixteen sixteen_at(const uint8_t *start) {
+  Sixteen bytes;
+  memcpy(&bytes, start, sizeof bytes);
+  return bytes;
+}
+
+static inline bool is_any_set(Sixteen bytes) {
+  uint64_t halves[2];
+  memcpy(halves, &bytes, sizeof halves);
+  return halves[0] | halves[1];
+}
+
+// Returns the length of the common prefix.
+static inline size_t common_bytes(Span one, Span other) {
+  size_t most = one.size < other.size ? one.size : other.size, at = 0;
+  for (; at + 32 <= most; at += 32)
+    if (is_any_set((sixteen_at(one.start + at) ^ sixteen_at(other.start + at)) |
+                   (sixteen_at(one.start + at + 16) ^ sixteen_at(other.start + at + 16))))
+      break;
+  while (at < most && one.start[at] == other.start[at]) at++;
+  return at;
+}
+
+// Returns the offset of the first occurrence of `part`, which is short and not empty; -1 if there
+// is none. memmem first fills a table of 256 bytes, which costs more than most of these searches.
 static inline int64_t offset_of(Span part, Span whole) {
-  // memmem first fills a table of 256 bytes, which costs more than a short search.
-  if (part.size >= 4 && whole.size <= 128) {
-    for (size_t at = 0; at + part.size <= whole.size; at++)
-      if (!memcmp(whole.start + at, part.start, 4) &&
+  if (part.size > whole.size) return -1;
+  const size_t last = part.size - 1, places = whole.size - last;
+  for (size_t at = 0; at < places;) {
+    size_t end = at + 16 <= places ? at + 16 : places;
+    if (end - at == 16 && !is_any_set((Sixteen)((sixteen_at(whole.start + at) == part.start[0]) &
+                                                (sixteen_at(whole.start + at + last) ==
+                                                 part.start[last]))))
+      at = end;
+    for (; at < end; at++)
+      if (whole.start[at] == part.start[0] && whole.start[at + last] == part.start[last] &&
           !memcmp(whole.start + at, part.start, part.size))
         return (int64_t)at;
-    return -1;
   }
-  const uint8_t *found = memmem(whole.start, whole.size, part.start, part.size);
-  return found ? found - whole.start : -1;
+  return -1;
 }
 
 // A read beyond the end yields zeros or an empty span and sets `failed`, which stays set. So a

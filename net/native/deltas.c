@@ -1,7 +1,7 @@
 // Delta encoding of superseded versions. `core/mvcc/delta.py` describes format and search.
 #include "native.h"
 
-enum { STEPS_MAX = 32, STEP_BYTES = 10, DELTA_BYTES_MAX = 0xFFFF, BLOCK_BYTES = 64 };
+enum { STEPS_MAX = 32, STEP_BYTES = 10, DELTA_BYTES_MAX = 0xFFFF };
 
 typedef struct {
   Span new_bytes;
@@ -9,7 +9,7 @@ typedef struct {
 } Step;
 
 // `whole[start:end]` of Python.
-static Span slice(Span whole, size_t start, size_t end) {
+static inline Span slice(Span whole, size_t start, size_t end) {
   if (end > whole.size) end = whole.size;
   if (start > end) start = end;
   Reader reader = reader_of(whole);
@@ -21,15 +21,6 @@ static Span slice(Span whole, size_t start, size_t end) {
 static int64_t find(Span whole, Span part, size_t start, size_t end) {
   int64_t offset = offset_of(part, slice(whole, start, end));
   return offset < 0 ? -1 : (int64_t)start + offset;
-}
-
-static size_t common_bytes(Span one, Span other) {
-  size_t most = one.size < other.size ? one.size : other.size, at = 0;
-  while (at + BLOCK_BYTES <= most &&
-         are_equal(slice(one, at, at + BLOCK_BYTES), slice(other, at, at + BLOCK_BYTES)))
-    at += BLOCK_BYTES;
-  while (at < most && one.start[at] == other.start[at]) at++;
-  return at;
 }
 
 static void write_delta(Writer *writer, const Step *steps, size_t count, Span end) {
