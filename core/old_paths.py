@@ -193,6 +193,7 @@ MODULES: Final[Mapping[str, str]] = {
     "server.preflight": "server.configuration.preflight",
     "server.presence": "server.process.member_view",
     "server.process.moving_in": "server.move.moving_in",
+    "server.process.read_ahead": "server.retired.read_ahead",
     "server.process.source_service": "server.move.source_service",
     "server.reach": "server.cluster.admin_client",
     "server.reading": "server.configuration.parsing",

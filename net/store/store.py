@@ -239,6 +239,11 @@ class Store:
         """
         return self._chunks("SELECT * FROM change ORDER BY number", chunk)
 
+    @property
+    def is_plain_file(self) -> bool:
+        """Whether the store is a real file without encryption, which `net.store.scan` can read."""
+        return self._vfs is None
+
     def leases(self) -> list[tuple[int, int, int]]:
         """Return (id, granted TTL in seconds, index of the grant) of each lease, by id."""
         return content.leases(self._all)

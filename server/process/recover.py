@@ -11,7 +11,7 @@ INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied ind
 """
 
 import gc
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 
@@ -32,7 +32,6 @@ from net.event_loop.founding import found, from_pack
 from net.event_loop.store_buffer import Pace
 from net.journal import SEGMENT_BYTES, Journal, Recovered, Reserve, SnapshotMark
 from net.journal.reserve import RESERVE_BYTES
-from net.native.twins import is_native
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
 from net.peers.consent import Consent
@@ -41,7 +40,7 @@ from net.peers.known_members import KnownMembers
 from net.raft import replicator as raft
 from net.raft.alone import engine_alone
 from net.raft.engine import Make
-from net.store.batch import Batch, Identity, Meta
+from net.store.batch import Batch, ChangeRow, Identity, Meta
 from net.store.connection import Database
 from net.store.encrypted_disk import (
     EncryptedDisk,
@@ -61,6 +60,7 @@ from net.store.meta import (
     noted_id,
     read as read_meta,
 )
+from net.store.scan import scan
 from net.store.store import Store
 from server.configuration.settings import flag_of
 from server.encryption.directory import (
@@ -71,10 +71,9 @@ from server.encryption.directory import (
     mark_encrypted,
 )
 from server.process.disk_reports import DiskReports
-from server.process.heap_pages import STORE_BYTES_MIN, fetched_ahead
+from server.process.heap_pages import fetched_ahead
 from server.process.identity import cluster_id
 from server.process.incarnation import began_alone, configured_for, founding_index, identify
-from server.process.read_ahead import read_ahead
 from server.process.refusals import RefusedToStartError as RefusedToStartError
 
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
@@ -83,6 +82,10 @@ Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 REJOINING = "rejoining"
 TRIAL = "room.new"
 """Name of the file that is written and deleted to check whether a full disk has space again."""
+SCANNED_BYTES_MIN = 32 << 20
+"""A smaller store is read without a thread."""
+CHUNK_ROWS = 256
+"""So few rows stay in the processor's cache: reading them costs a third less than thousands."""
 
 
 @frozen
@@ -518,7 +521,8 @@ def state_faults(database: Database) -> Iterator[str]:
 def load_received(store: Store) -> Steps[tuple[State, list[int]]]:
     """Read a store that another member sent. Raises StoreError if it is inconsistent."""
     try:
-        state, dead = yield from loading(facts_of(store), store.rows())
+        with closing(_rows(store)) as chunks:
+            state, dead = yield from loading(facts_of(store), chunks)
         _require_state_hash(store.meta, state)
     except BrokenStateError as error:
         raise StoreError(f"{store.path} is inconsistent: {error}") from error
@@ -537,15 +541,20 @@ def _load(store: Store) -> tuple[State, list[int]]:
 
 
 def _read(store: Store) -> tuple[State, list[int]]:
-    # Few rows at a time stay in the processor's cache: reading them costs a third less.
-    facts, chunks = facts_of(store), store.rows(128)
-    if is_native() and store.size_bytes() >= STORE_BYTES_MIN:
-        with closing(read_ahead(chunks)) as ahead:
-            state, dead = load(facts, ahead)
-    else:
-        state, dead = load(facts, chunks)
+    with closing(_rows(store)) as chunks:
+        state, dead = load(facts_of(store), chunks)
     _require_state_hash(store.meta, state)
     return state, dead
+
+
+def _rows(store: Store) -> Generator[list[ChangeRow]]:
+    """Yield the rows of a store; a second core helps with those of a large one."""
+    if store.size_bytes() < SCANNED_BYTES_MIN:
+        yield from store.rows()
+    elif store.is_plain_file:
+        yield from scan(store.path, CHUNK_ROWS)
+    else:
+        yield from store.rows(CHUNK_ROWS)
 
 
 def _require_state_hash(meta: Meta, state: State) -> None:

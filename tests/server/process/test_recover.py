@@ -7,6 +7,7 @@ import pytest
 from core.apply.machine import Applied, MembersNow
 from core.events.inputs import CommandReceived
 from core.model.answers import Done
+from core.model.incremental import IncrementalJob
 from core.model.members import Member, rows
 from core.model.operations import Put
 from core.mvcc.state import drop_member
@@ -17,8 +18,10 @@ from net.event_loop.founding import to_pack
 from net.journal import Journal
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
+from net.store import scan
 from net.store.batch import Identity
 from net.store.errors import StoreError
+from server.process import recover
 from server.process.identity import cluster_id
 from server.process.recover import Directory, Opened, RefusedToStartError, open_member
 from sim.environment.manual_loop import ManualLoop
@@ -57,6 +60,26 @@ def test_what_was_written_is_there_after_a_clean_stop(tmp_path: Path) -> None:
     assert list(again.driver.node.state.index.live) == [b"/a"]
     assert again.driver.node.state.revision == 2
     again.close()
+
+
+def test_a_large_store_gives_the_same_state_at_a_start_and_as_a_snapshot(
+    tmp_path: Path, monkeypatch
+) -> None:
+    monkeypatch.setattr(recover, "SCANNED_BYTES_MIN", 0)
+    monkeypatch.setattr(scan, "STRETCH_ROWS", 2)
+    member = opened_at(tmp_path)
+    for key in (b"/a", b"/b", b"/a", b"/c", b"/b"):
+        put(member, key)
+    written = member.driver.node.state
+    member.close()
+    member = opened_at(tmp_path)
+    received, _ = IncrementalJob(recover.load_received(member.driver.store)).whole()
+    for state in (member.driver.node.state, received):
+        assert (state.index.live, state.index.history) == (
+            written.index.live,
+            written.index.history,
+        )
+    member.close()
 
 
 def test_what_was_synced_is_there_after_an_abrupt_end(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""A thread reads the rows of a large store ahead of the loader."""
+"""`read_ahead` of release 0.1.1 still reads rows ahead of the loader."""
 
 import threading
 from contextlib import closing
@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from net.store.errors import StoreError
-from server.process.read_ahead import CHUNK_BYTES, read_ahead
+from server.retired.read_ahead import CHUNK_BYTES, read_ahead
 
 
 def row(number: int, value: bytes | None) -> tuple:

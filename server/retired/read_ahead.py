@@ -1,8 +1,4 @@
-"""Lets a second core read the rows of a large store while the first one copies and hashes them.
-
-The native `versions_of` releases the GIL while it copies and hashes, which is a third of a start.
-The thread creates only short-lived objects: glibc would tie long-lived ones to that thread's arena.
-"""
+"""`read_ahead` of release 0.1.1: a thread reads rows ahead. A start now uses `net.store.scan`."""
 
 from collections.abc import Callable, Generator, Iterator
 from operator import itemgetter
