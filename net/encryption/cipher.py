@@ -6,10 +6,12 @@ A record is encrypted with the subkey HMAC-SHA-256(key, salt). A `Cipher` draws 
 record and again after 2**20 records, and counts the records of a salt. So a truncated log, a reused
 file or a directory that was put back cannot repeat a nonce, and no subkey comes near GCM's limits.
 The random part of the nonce covers a virtual machine that is resumed twice from one memory image.
+So it is drawn once the plain text is given, and never ahead: two copies that resume after the draw
+encrypt the same bytes with it.
 """
 
 import hmac
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -49,11 +51,19 @@ class Cipher:
 
     def encrypt(self, plain: Bytes, place: bytes) -> bytes:
         """Return a record that `decrypt` accepts only with the same `place`."""
-        if self._count >= RECORDS_A_SALT:
-            self._salt, self._count = self._random(_SALT_END), 0
-        self._count += 1
-        nonce = self._count.to_bytes(4, "big") + self._random(8)
-        return self._salt + nonce + self._subkey(self._salt).encrypt(nonce, plain, place)
+        return self.encrypt_all(((plain, place),))
+
+    def encrypt_all(self, placed: Sequence[tuple[Bytes, bytes]]) -> bytes:
+        """Return the records of these plain texts and places in a row, for one random draw."""
+        drawn = self._random(8)
+        pieces: list[bytes] = []
+        for plain, place in placed:
+            if self._count >= RECORDS_A_SALT:
+                self._salt, self._count = self._random(_SALT_END), 0
+            self._count += 1
+            nonce = self._count.to_bytes(4) + drawn
+            pieces += self._salt, nonce, self._subkey(self._salt).encrypt(nonce, plain, place)
+        return b"".join(pieces)
 
     def decrypt(self, record: bytes, place: bytes) -> bytes | None:
         """Return the plain text; None if the record was changed, or is of another key or place."""

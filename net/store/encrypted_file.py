@@ -79,12 +79,12 @@ class EncryptedFile:
         if kept or end % PAGE_SIZE:
             after = self.read(end, -end % PAGE_SIZE)
             data = b"".join((self.read(offset - kept, kept), data, after))
-        records = [
-            self._cipher.encrypt(data[at : at + PAGE_SIZE], b"block %d" % number)
-            for number, at in enumerate(range(0, len(data), PAGE_SIZE), first)
-        ]
-        self._file.write(HEADER_BYTES + first * RECORD_BYTES, b"".join(records))
-        self._whole = max(self._whole, end)
+        blocks: list[tuple[Bytes, bytes]] = []
+        for at in range(0, len(data), PAGE_SIZE):  # Mostly one, for which a comprehension is slow.
+            blocks.append((data[at : at + PAGE_SIZE], b"block %d" % (first + at // PAGE_SIZE)))
+        self._file.write(HEADER_BYTES + first * RECORD_BYTES, self._cipher.encrypt_all(blocks))
+        if end > self._whole:
+            self._whole = end
 
     def size_bytes(self) -> int:
         return plain_bytes(self._file.size_bytes())

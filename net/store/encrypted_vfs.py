@@ -8,8 +8,13 @@
 The WAL has a name of its own because another program's SQLite would find no frame in it, and delete
 it. A torn frame reads as zeros when a WAL is recovered, so that SQLite ends the WAL there, as after
 a wrong checksum. Any other record that fails authentication is damage (SQLITE_IOERR_DATA).
+
+apsw keeps the interpreter's lock while the VFS below works, which would stop the member's loop for
+each sync of a checkpoint. So real files are synced through a descriptor of their own.
 """
 
+import os
+import threading
 from contextlib import suppress
 from typing import Any, Final
 
@@ -25,6 +30,8 @@ from net.store.files import ENCRYPTED_WAL
 _DATABASE_HEADER_BYTES: Final = 100
 _WAL_HEADER_BYTES: Final = 32
 _FRAME_HEADER_BYTES: Final = 24
+_COMMIT_FIELD, _NO_COMMIT = slice(4, 8), bytes(4)
+"""In a frame's header: the pages of the database after a commit; 0 in other frames."""
 _FRAME_BYTES: Final = _FRAME_HEADER_BYTES + PAGE_SIZE
 _FIRST_FRAME_AT: Final = _WAL_HEADER_BYTES + OVERHEAD_BYTES
 _STORED_FRAME_BYTES: Final = _FRAME_BYTES + 2 * OVERHEAD_BYTES
@@ -44,6 +51,9 @@ class EncryptedVfs(apsw.VFS):
         self.below = below or NATIVE_VFS
         self.databases: list[_Database] = []
         """The open database files."""
+        self._unused: dict[str, list[int]] = {}
+        """By path: descriptors of closed databases whose file is still open."""
+        self._changing = threading.RLock()
         super().__init__(self.name, base=self.below)
 
     def key_id_of(self, path: str) -> str | None:
@@ -67,6 +77,26 @@ class EncryptedVfs(apsw.VFS):
         if not filename.endswith("-journal"):
             super().xDelete(_stored_name(filename), syncdir)
 
+    def opened(self, database: "_Database") -> None:
+        """Note a database file, before it takes a lock."""
+        with self._changing:
+            self.databases.append(database)
+
+    def closed(self, database: "_Database", descriptor: int | None) -> None:
+        """Forget a database file, and close its descriptor with the last one of that path.
+
+        Closing any descriptor drops all of a process's POSIX locks on a file.
+        """
+        path = database.path
+        with self._changing:
+            with suppress(ValueError):  # apsw may close a file twice.
+                self.databases.remove(database)
+            if descriptor is not None:
+                self._unused.setdefault(path, []).append(descriptor)
+            if all(each.path != path for each in self.databases):
+                for each in self._unused.pop(path, ()):
+                    os.close(each)
+
     def _database(self, path: str) -> "_Database":
         """Return the newest that has read its header, if any: other threads open and close some."""
         found = [each for each in self.databases[::-1] if each.path == path]
@@ -75,6 +105,32 @@ class EncryptedVfs(apsw.VFS):
 
 class _Shim(apsw.VFSFile):
     """A file whose offsets differ from those of the file below."""
+
+    def __init__(
+        self, below: str, name: str | apsw.URIFilename, path: str, flags: list[int]
+    ) -> None:
+        super().__init__(below, name, flags)
+        self.path = path
+        self._is_real = below == NATIVE_VFS
+        self._descriptor: int | None = None
+
+    def xSync(self, flags: int) -> None:
+        if self._descriptor is None:
+            if self._is_real:
+                # Before the sync: a descriptor hears of all failed writes since it was opened.
+                with suppress(OSError):  # Too many files, or it is deleted: SQLite's own serves.
+                    self._descriptor = os.open(self.path, os.O_RDONLY | os.O_CLOEXEC)
+            super().xSync(flags)  # Its first one also syncs the directory of a new file.
+            return
+        try:
+            os.fdatasync(self._descriptor)
+        except OSError as error:
+            text = f"cannot sync {self.path}: {error.strerror}"
+            raise _io_error(text, apsw.SQLITE_IOERR_FSYNC) from error
+
+    def _take_descriptor(self) -> int | None:
+        descriptor, self._descriptor = self._descriptor, None
+        return descriptor
 
     def xFileControl(self, op: int, ptr: int) -> bool:
         """Pass on no hints: sizes and mappings would be those of the plain text."""
@@ -119,14 +175,13 @@ class _Database(_Shim):
     def __init__(
         self, vfs: EncryptedVfs, name: str | apsw.URIFilename, path: str, flags: list[int]
     ) -> None:
-        super().__init__(vfs.below, name, flags)
-        self.path = path
+        super().__init__(vfs.below, name, path, flags)
         self.key_id: str | None = None
         self._vfs = vfs
         self._is_read_only = bool(flags[1] & apsw.SQLITE_OPEN_READONLY)
         self._content: EncryptedFile | None = None
         self._key = b""
-        vfs.databases.append(self)
+        vfs.opened(self)
 
     def content(self) -> EncryptedFile:
         """Return the plain view of the file. Raises KeyMissing, and SQLite's error for damage."""
@@ -177,19 +232,28 @@ class _Database(_Shim):
     def xClose(self) -> None:
         # The content refers to this file, and a member does not collect old cycles.
         self._content = None
-        with suppress(ValueError):  # apsw may close a file twice.
-            self._vfs.databases.remove(self)
-        super().xClose()
+        try:
+            super().xClose()
+        finally:
+            self._vfs.closed(self, self._take_descriptor())
 
 
 class _Wal(_Shim):
-    """A WAL. SQLite writes one record at a time, and reads a whole frame only to check it."""
+    """A WAL. SQLite writes one record at a time, and reads a whole frame only to check it.
+
+    The header of a frame waits for its page, which SQLite writes next, so that both take one random
+    draw and one write. That of a commit never waits: SQLite may write it again, alone and last.
+    """
 
     def __init__(self, below: str, path: str, flags: list[int], cipher: Cipher) -> None:
-        super().__init__(below, path, flags)
+        super().__init__(below, path, path, flags)
         self._cipher = cipher
+        self._header: tuple[int, bytes] | None = None
+        """Where the waiting header is stored, and its plain bytes."""
 
     def xRead(self, amount: int, offset: int) -> bytes:
+        if self._header is not None:
+            self._write_header()
         if amount == _FRAME_BYTES:
             header, page = self._read(offset), self._read(offset + _FRAME_HEADER_BYTES)
             return header + page if header and page else bytes(amount)
@@ -203,7 +267,17 @@ class _Wal(_Shim):
     def xWrite(self, data: Any, offset: int) -> None:
         at, size_bytes, skipped = _record_at(offset)
         assert (size_bytes, skipped) == (len(data), 0), "SQLite writes whole headers and pages"
-        _BELOW.xWrite(self, self._cipher.encrypt(data, b"wal %d" % at), at)
+        placed = [(data, b"wal %d" % at)]
+        if (header := self._header) is not None:
+            if at == header[0] + _FRAME_HEADER_BYTES + OVERHEAD_BYTES:
+                self._header, at = None, header[0]
+                placed.insert(0, (header[1], b"wal %d" % at))
+            else:
+                self._write_header()
+        if size_bytes == _FRAME_HEADER_BYTES and data[_COMMIT_FIELD] == _NO_COMMIT:
+            self._header = at, bytes(data)
+        else:
+            _BELOW.xWrite(self, self._cipher.encrypt_all(placed), at)
 
     def xFileSize(self) -> int:
         frames = (super().xFileSize() - _FIRST_FRAME_AT) // _STORED_FRAME_BYTES
@@ -211,6 +285,17 @@ class _Wal(_Shim):
 
     def xTruncate(self, newsize: int) -> None:
         super().xTruncate(_record_at(newsize)[0])
+
+    def xClose(self) -> None:
+        if (descriptor := self._take_descriptor()) is not None:
+            os.close(descriptor)
+        super().xClose()
+
+    def _write_header(self) -> None:
+        """Write the waiting header alone: SQLite has written only its checksum anew."""
+        if (header := self._header) is not None:
+            self._header, (at, plain) = None, header
+            _BELOW.xWrite(self, self._cipher.encrypt(plain, b"wal %d" % at), at)
 
     def _read(self, offset: int) -> bytes | None:
         """Return the plain bytes from `offset` to the end of their record, if it is whole."""
@@ -266,7 +351,11 @@ def _stored_name(path: str) -> str:
 
 
 def _damage(text: str) -> apsw.Error:
+    return _io_error(text, apsw.SQLITE_IOERR_DATA)
+
+
+def _io_error(text: str, code: int) -> apsw.Error:
     error = apsw.IOError(text)
     # The stubs lack this attribute; apsw documents and reads it.
-    vars(error)["extendedresult"] = apsw.SQLITE_IOERR_DATA
+    vars(error)["extendedresult"] = code
     return error

@@ -31,6 +31,14 @@ def test_nonces_differ_after_a_restart_and_in_a_resumed_memory_image() -> None:
     assert len({record[:12] for record in records}) == 2
 
 
+def test_records_of_one_draw_have_their_own_nonces_and_places() -> None:
+    writer = Cipher(OLD.secret, os.urandom)
+    both = writer.encrypt_all([(b"one", b"here"), (b"two", b"there")])
+    one, two = both[:43], both[43:]
+    assert (writer.decrypt(one, b"here"), writer.decrypt(two, b"there")) == (b"one", b"two")
+    assert one[:24] != two[:24]
+
+
 def test_the_count_alone_keeps_the_nonces_of_a_subkey_apart() -> None:
     writer = Cipher(OLD.secret, bytes)
     assert len({writer.encrypt(b"", b"")[:24] for _ in range(100)}) == 100

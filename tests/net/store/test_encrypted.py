@@ -1,16 +1,19 @@
 """Encrypted files, and stores in them."""
 
+import errno
+import os
 import shutil
 import sqlite3
 from contextlib import closing
 from pathlib import Path
 from random import Random
 
+import apsw
 import pytest
 
 from net.disk import DiskFull, RealDisk
 from net.encryption.keys import KeyMissing
-from net.store import pages
+from net.store import connection, pages
 from net.store.check import check
 from net.store.conversion import convert_store
 from net.store.encrypted_disk import EncryptedDisk
@@ -162,3 +165,53 @@ def test_a_store_grows_past_the_page_at_1_gib_that_sqlite_never_writes(
     )
     pages.require_sealed(disk.plain, store.path)
     assert disk.size_bytes(store.path) > 1 << 30
+
+
+def test_a_commit_that_wrote_its_pages_twice_survives_a_crash(
+    disk: EncryptedDisk, tmp_path: Path
+) -> None:
+    """SQLite then writes the headers of its frames anew, without their pages."""
+    (tmp_path / "running").mkdir()
+    store = Store.create(disk, str(tmp_path / "running"), identity=IDENTITY, vfs=disk.vfs.name)
+    with closing(store):
+        history = History()
+        batch = history.batch(*(history.put(b"%d" % each, value=SECRET * 9) for each in range(300)))
+        while store.stage(batch, 20):
+            pass
+        store.write(batch)
+        shutil.copytree(
+            tmp_path / "running", tmp_path / "crashed"
+        )
+    assert rows(disk, tmp_path / "crashed") == [batch.changes]
+
+
+def test_a_checkpoint_syncs_outside_sqlite_and_tells_a_failure(
+    disk: EncryptedDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def failing(_descriptor: int) -> None:
+        raise OSError(errno.EIO, "Input/output error")
+
+    path = str(tmp_path / "state-1.db")
+    with closing(connection.writer(path, vfs=disk.vfs.name, create=True)) as database:
+        for name in "ab":
+            database.checkpoint(truncate=False)
+            database.run(f"CREATE TABLE {name}(a)")
+        with monkeypatch.context() as patched:
+            patched.setattr(os, "fdatasync", failing)
+            with pytest.raises(apsw.IOError, match="cannot sync"):
+                database.checkpoint(truncate=False)
+
+
+def test_the_descriptors_for_syncs_leave_the_locks_and_end_with_the_store(
+    disk: EncryptedDisk, tmp_path: Path
+) -> None:
+    def descriptors() -> list[Path]:
+        opened = (each.resolve() for each in Path("/proc/self/fd").iterdir())
+        return [each for each in opened if each.parent == tmp_path]
+
+    with closing(filled(disk, tmp_path)) as store:
+        with closing(connection.checkpointer(store.path, disk.vfs.name)) as side:
+            side.checkpoint(truncate=False)
+        lock = f":{os.stat(store.path).st_ino} "
+        assert any(lock in each for each in Path("/proc/locks").read_text().splitlines())
+    assert descriptors() == []
