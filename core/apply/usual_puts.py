@@ -5,7 +5,6 @@ revision is this, put the key, else read it or do nothing".
 """
 
 from collections.abc import Iterable, Sequence
-from itertools import repeat
 
 from core.apply.machine import Applied
 from core.model.answers import PutAnswer, TxnAnswer
@@ -33,10 +32,9 @@ def usual_puts(commands: Sequence[Proposed], /) -> list[UsualPut | None]:
     return [_as_usual(proposed.command) for proposed in commands]
 
 
-def usual_puts_of(commands: Iterable[Command]) -> list[UsualPut | None]:
+def usual_puts_of(commands: Iterable[Command], /) -> list[UsualPut | None]:
     """Return each command, without its user, as a usual put; None for any other."""
-    bare = [each.command if type(each) is AuthenticatedCommand else each for each in commands]
-    return usual_puts(tuple(map(new, repeat(Proposed), zip(repeat(None), bare))))
+    return [_as_usual(e.command if type(e) is AuthenticatedCommand else e) for e in commands]
 
 
 def applied_puts(puts: Sequence[UsualPut | None], versions: list[Version], /) -> list[Applied]:

@@ -9,7 +9,7 @@ server/etcdserver/apply/auth.go and v3_server.go (behaviour, not code).
 from collections.abc import Iterable, Sequence
 from itertools import islice
 from operator import itemgetter
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from core.auth.commands import (
     AuthDisable,
@@ -94,7 +94,8 @@ _BY_MEMBERS = frozenset((Compact, AlarmSet, LeaseGrant))
 _AUTHENTICATED = (AuthenticatedCommand, AuthenticatedQuery)
 _OPERATIONS = (Put, Txn, Range, DeleteRange)
 _ONLY_AUTHENTICATED = frozenset((AuthenticatedCommand,))
-_user = itemgetter(0, 1)
+_ONLY_SIGNED_QUERIES, _ONLY_RANGES = frozenset((AuthenticatedQuery,)), frozenset((Range,))
+_user, _key, _range_end, _inner = itemgetter(0, 1), itemgetter(0), itemgetter(1), itemgetter(2)
 _NOTHING = Spans(())
 REMEMBERED_KEYS_MIN = 4
 """The checks of a lease with fewer keys are not remembered."""
@@ -129,6 +130,23 @@ def permits_all(state: State, commands: Sequence[Command], puts: Sequence[UsualP
         or _lease_refusal(auth, who, leases, writes=True)
         for who in map(Identity._make, dict.fromkeys(map(_user, commands)))
     )
+
+
+def permitted_gets(state: State, queries: Sequence[Query]) -> list[Range] | None:
+    """Return reads of single keys without their users, if `refusal` surely refuses none; else None.
+
+    As in `permits_all`, it is sure if each user may read the whole span of the keys (hot path).
+    """
+    if not queries or not _ONLY_SIGNED_QUERIES.issuperset(map(type, queries)):
+        return None
+    signed = cast("Sequence[AuthenticatedQuery]", queries)
+    gets = [*map(_inner, signed)]
+    if not _ONLY_RANGES.issuperset(map(type, gets)) or any(map(_range_end, gets)):
+        return None
+    keys: list[bytes] = [*map(_key, gets)]
+    low, end = min(keys), max(keys) + b"\0"
+    users = map(Identity._make, dict.fromkeys(map(_user, signed)))
+    return None if any(_key_refusal(state.auth, who, low, end) for who in users) else gets
 
 
 def root_refusal(auth: Auth, name: str) -> Failure | None:

@@ -59,7 +59,8 @@ class Tokens:
         if not auth.enabled or not is_same or token.ends_ms <= now_ms:
             del self._tokens[text]
             return None
-        self._tokens[text] = token._replace(ends_ms=now_ms + self._ttl_ms)
+        if token.ends_ms != (ends_ms := now_ms + self._ttl_ms):
+            self._tokens[text] = token._replace(ends_ms=ends_ms)
         self._tokens.move_to_end(text)
         return token.user
 

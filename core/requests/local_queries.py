@@ -69,12 +69,12 @@ def is_local(query: Query) -> bool:
     """Whether this member may answer a query without the leader (serializable)."""
     if isinstance(query, Range):
         return query.serializable
+    if isinstance(query, AuthenticatedQuery):
+        return is_local(query.query)
     if isinstance(query, Txn):
         return is_serializable(query)
     if isinstance(query, RangeStream):
         return query.range.serializable
-    if isinstance(query, AuthenticatedQuery):
-        return is_local(query.query)
     return isinstance(query, HashKv | LeaseLeases)
 
 

@@ -3,7 +3,7 @@
 Only the leader keeps the deadlines of leases, so other members forward the queries about them.
 """
 
-from core.auth.permissions import refusal
+from core.auth.permissions import permitted_gets, refusal
 from core.cluster.pending_change import MembershipQueue
 from core.events.effects import Effect, Reply
 from core.events.inputs import QueryReceived, ReadLost, ReadReady
@@ -31,6 +31,9 @@ from core.requests.local_queries import answer_query, is_local
 from core.requests.long_reads import LongReads
 from core.requests.node_view import NodeView
 from core.requests.read_index import PendingReads
+
+CHECKED_TOGETHER_MIN = 6
+"""The rights of fewer reads are checked faster one by one."""
 
 
 class Queries:
@@ -131,6 +134,12 @@ class Queries:
     def _answer_all(self, reads: list[QueryReceived]) -> None:
         state, counts, effects = self._node.state, self._node.counts, self._effects
         has_users = state.auth.enabled
+        if has_users and len(reads) >= CHECKED_TOGETHER_MIN:
+            tokens, signed = zip(*reads, strict=True)
+            if gets := permitted_gets(state, signed):
+                for token, get in zip(tokens, gets, strict=True):
+                    effects.append(new(Reply, (token, read(state, get, counts))))
+                return
         for asked in reads:
             query: Query | None = asked.query
             if has_users:

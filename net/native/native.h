@@ -27,6 +27,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(delta_of, 4)      \
   X(restored, 2)      \
   X(usual_puts, 1)    \
+  X(usual_puts_of, 1) \
   X(applied_puts, 2)  \
   X(rows_of, 3)       \
   X(count_puts, 4)    \

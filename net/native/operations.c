@@ -82,9 +82,7 @@ PyObject *only_put_of(PyObject *command) {
   return IS_TUPLE(put, Put, 6) ? put : NULL;
 }
 
-static PyObject *usual_put_of(PyObject *proposed) {
-  if (!IS_TUPLE(proposed, Proposed, 2)) return wrong_type("a Proposed");
-  PyObject *command = ITEM(proposed, 1);
+static PyObject *usual_put_of(PyObject *command) {
   Write write;
   if (!is_usual_write(command, &write)) Py_RETURN_NONE;
   PyObject *put = only_put_of(command);
@@ -92,16 +90,30 @@ static PyObject *usual_put_of(PyObject *proposed) {
   return untracked(PyTuple_Pack(4, ITEM(put, 0), ITEM(put, 1), ITEM(put, 2), revision));
 }
 
-// (commands) -> list[UsualPut | None]
-PyObject *native_usual_puts(PyObject *const *args) {
-  OWNED commands = PySequence_Tuple(args[0]);
+static PyObject *of_proposed(PyObject *proposed) {
+  return IS_TUPLE(proposed, Proposed, 2) ? usual_put_of(ITEM(proposed, 1))
+                                         : wrong_type("a Proposed");
+}
+
+static PyObject *without_user(PyObject *command) {
+  return usual_put_of(IS_TUPLE(command, AuthenticatedCommand, 3) ? ITEM(command, 2) : command);
+}
+
+static inline PyObject *mapped(PyObject *(*convert)(PyObject *), PyObject *given) {
+  OWNED commands = PySequence_Tuple(given);
   OWNED puts = commands ? PyList_New(0) : NULL;
   for (Py_ssize_t at = 0; puts && at < PyTuple_GET_SIZE(commands); at++) {
-    OWNED put = usual_put_of(ITEM(commands, at));
+    OWNED put = convert(ITEM(commands, at));
     if (!put || PyList_Append(puts, put)) return NULL;
   }
   return Py_XNewRef(puts);
 }
+
+// (proposed commands) -> list[UsualPut | None]
+PyObject *native_usual_puts(PyObject *const *args) { return mapped(of_proposed, args[0]); }
+
+// (commands) -> list[UsualPut | None]
+PyObject *native_usual_puts_of(PyObject *const *args) { return mapped(without_user, args[0]); }
 
 static PyObject *applied_put(PyObject *put, PyObject *version) {
   if (!PyTuple_Check(put) || PyTuple_GET_SIZE(put) != 4 || !IS_TUPLE(version, Version, 9))

@@ -32,6 +32,7 @@ HOMES: Final = {
     "delta_of": "core.mvcc.delta",
     "restored": "core.mvcc.delta",
     "usual_puts": "core.apply.usual_puts",
+    "usual_puts_of": "core.apply.usual_puts",
     "applied_puts": "core.apply.usual_puts",
     "rows_of": "net.event_loop.rows",
     "count_puts": "core.quotas.usual_counts",

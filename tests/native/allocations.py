@@ -85,6 +85,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "delta_of": lambda: (b"a value", b"the value", LARGE, 2),
         "restored": lambda: (b"\0a value", b"the value"),
         "usual_puts": lambda: (proposed,),
+        "usual_puts_of": lambda: ([signed, UPDATE],),
         "applied_puts": lambda: ([(b"key", b"value", 0, LARGE)], versions[:1]),
         "rows_of": lambda: ([Applied(Done(1), tuple(versions))], {b"key": versions}, proposed),
         "count_puts": lambda: (versions * 2, array("q", (0, 7) * 99), 0, _cells(versions)),

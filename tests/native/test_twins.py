@@ -11,7 +11,7 @@ from hypothesis import given, strategies as st
 from core.events.effects import Propose
 from core.model.codec import Proposed, encode, encode_pack
 from core.model.limits import PACK_BYTES_MAX, PACK_COMMANDS_MAX
-from core.model.operations import Compare, Noop, Put, Range, Txn
+from core.model.operations import AuthenticatedCommand, Compare, Noop, Put, Range, Txn
 from core.model.records import put_version, tombstone
 from core.mvcc import writes
 from core.quotas.accounts import Accounts
@@ -53,6 +53,8 @@ def test_commands_and_packs_have_the_same_bytes(proposed) -> None:
         assert_equal("encode", *each)
     assert_equal("decode_pack", encode_pack([encode(*each) for each in proposed]))
     assert_equal("usual_puts", [Proposed(*each) for each in proposed])
+    bare = [command for _, command in proposed]
+    assert_equal("usual_puts_of", [*bare, *(AuthenticatedCommand("ann", 7, each) for each in bare)])
     unencoded = [Propose(at, b"", command) for at, (_, command) in enumerate(proposed)]
     assert_equal("make_pack", unencoded, 7)
     encoded = encode_pack([encode((7, at), command) for at, _, command in unencoded])

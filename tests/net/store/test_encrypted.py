@@ -179,9 +179,7 @@ def test_a_commit_that_wrote_its_pages_twice_survives_a_crash(
         while store.stage(batch, 20):
             pass
         store.write(batch)
-        shutil.copytree(
-            tmp_path / "running", tmp_path / "crashed"
-        )
+        shutil.copytree(tmp_path / "running", tmp_path / "crashed")
     assert rows(disk, tmp_path / "crashed") == [batch.changes]
 
 
