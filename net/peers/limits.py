@@ -60,6 +60,10 @@ WINDOW_BYTES: Final = 8 << 20
 SYNC_BYTES: Final = 512 << 10
 """Bytes of a snapshot between two syncs. One sync of a large snapshot would delay every commit on
 this disk for seconds."""
+WRITEBACK_BYTES_MIN: Final = 8 << 20
+"""A snapshot of this size is written out by a thread instead, beside its transfer and its load."""
+WRITE_BYTES: Final = 2 << 20
+"""Most bytes of a snapshot that one job writes: the window moves on before it is used up."""
 LOAD_SLICES: Final = 16
 """Slices of a received state that one job loads: 8192 rows each, 40 to 100 ms together."""
 BACKUP_KEPT_MS: Final = 60_000

@@ -1,12 +1,16 @@
 """Paces the sending of a snapshot by the latency of this member's clients. No clock, no I/O.
 
 A transfer begins at full speed. The pause between two reads doubles after an interval in which the
-clients' p99 was above its target, and shrinks by a quarter after any other. The target is twice the
-p99 before the transfer. Repair outruns the load: there is no pause while the transfer is less than
-`LEAD` times as fast as the log grows, and never one above `PAUSE_US_MAX`.
+clients' p99 was above its target, if that of the last second was too; after any other it shrinks by
+a quarter. So one slow sync does not count for more than it does in the p99 that clients see. The
+target is twice the p99 from the member's start up to the transfer.
+
+Repair outruns the load: there is no pause while the transfer is less than `LEAD` times as fast as
+the log grows, and never one above `PAUSE_US_MAX`.
 """
 
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Sequence
 from itertools import accumulate
 from typing import Final, NamedTuple
@@ -14,7 +18,8 @@ from typing import Final, NamedTuple
 from net.observe.metrics import DISK_US, Metrics
 
 INTERVAL_MS: Final = 100
-TARGET_US_MIN: Final = 16_000
+RECENT_INTERVALS: Final = 10
+TARGET_US_MIN: Final = 32_000
 """A p99 up to this is no reason to wait, however quick the member was before."""
 PAUSE_US_MIN: Final = 1_000
 PAUSE_US_MAX: Final = 32_000
@@ -45,22 +50,24 @@ def served(metrics: Metrics) -> Served:
 class Pacer:
     """The pace of one transfer."""
 
-    __slots__ = ("_first", "_last", "_pause_us", "_sent_bytes", "_target", "observes_at_ms")
-
     def __init__(self, now_ms: int, before: Served) -> None:
-        self._first = self._last = before
+        self._first = before
+        self._recent = deque([before], maxlen=RECENT_INTERVALS + 1)
         self._target = max(_p99_bucket(before.calls) + 1, bisect_left(DISK_US, TARGET_US_MIN))
         """The highest bucket for the p99; each bucket's bound is twice that of the one before."""
         self._pause_us = 0
         self._sent_bytes = 0
+        self.paused_ms = 0
+        """The sum of all pauses."""
         self.observes_at_ms = now_ms + INTERVAL_MS
         """When `observe` is due."""
 
     def observe(self, now_ms: int, totals: Served) -> None:
         """Adjust the pause to the calls that were answered since the last time."""
-        calls = [now - then for now, then in zip(totals.calls, self._last.calls, strict=True)]
-        self._last, self.observes_at_ms = totals, now_ms + INTERVAL_MS
-        if _p99_bucket(calls) > self._target:
+        recent = self._recent
+        recent.append(totals)
+        self.observes_at_ms = now_ms + INTERVAL_MS
+        if self._is_slow_since(recent[-2]) and self._is_slow_since(recent[0]):
             self._pause_us = min(max(2 * self._pause_us, PAUSE_US_MIN), PAUSE_US_MAX)
         else:
             self._pause_us = self._pause_us * 3 // 4
@@ -68,9 +75,15 @@ class Pacer:
     def pause_ms(self, size_bytes: int) -> int:
         """Count a read that begins now; return how long after it the next one may begin."""
         self._sent_bytes += size_bytes
-        if self._sent_bytes < LEAD * (self._last.logged_bytes - self._first.logged_bytes):
+        if self._sent_bytes < LEAD * (self._recent[-1].logged_bytes - self._first.logged_bytes):
             return 0
-        return self._pause_us * size_bytes // _MIB // 1000
+        pause_ms = self._pause_us * size_bytes // _MIB // 1000
+        self.paused_ms += pause_ms
+        return pause_ms
+
+    def _is_slow_since(self, then: Served) -> bool:
+        pairs = zip(self._recent[-1].calls, then.calls, strict=True)
+        return _p99_bucket([count - earlier for count, earlier in pairs]) > self._target
 
 
 def _p99_bucket(calls: Sequence[int]) -> int:

@@ -29,6 +29,7 @@ from net.peers.limits import (
     LOAD_SLICES,
     NO_ROOM_AGAIN_MS,
     STALL_MS,
+    WRITE_BYTES,
 )
 from net.peers.links import Links
 from net.peers.pacing import Pacer, served
@@ -431,6 +432,8 @@ class Snapshots:
             "sent a snapshot to a member" if well else "failed to send a snapshot to a member",
             member=f"{peer:x}",
             index=sending.kept.copy.index,
+            took_ms=self._now_ms - sending.began_ms,
+            paused_ms=sending.pacer.paused_ms,
         )
 
     def _release(self, peer: int, kept: Kept) -> None:
@@ -509,7 +512,7 @@ class Snapshots:
             self._suspend(receiving)
 
     def _write(self, receiving: _Receiving) -> None:
-        chunks = receiving.incoming.chunks()
+        chunks = receiving.incoming.chunks(WRITE_BYTES)
         if not chunks:
             return
         receiving.is_writing = True
@@ -561,6 +564,7 @@ class Snapshots:
         """Make the received file a store generation. From here on a lost link does not stop it."""
         peer, offer = receiving.peer, receiving.incoming.offer
         receiving.is_writing = True
+        self.log.info("loading the received snapshot", took_ms=self._now_ms - receiving.began_ms)
 
         def staged(result: object) -> None:
             if not isinstance(result, Loaded):

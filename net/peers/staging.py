@@ -2,19 +2,20 @@
 
 Everything here runs in the helper thread, one job after the other; only the running job uses the
 shared `Part`. A snapshot that is incomplete, of another cluster or inconsistent is refused before
-it becomes a generation. It is hashed and synced while it arrives, and its state is loaded here in
-slices, so that installing it does not delay a turn.
+it becomes a generation. It is checked while it arrives, and its state is loaded here in slices, so
+that installing it does not delay a turn. The device writes a large one during both.
 """
 
 import hashlib
 from collections.abc import Callable, Sequence
+from contextlib import closing
 
 from attrs import define
 
 from core.model.incremental import Steps
 from core.mvcc.state import State
 from net.disk import Disk, DiskFull, File
-from net.peers.limits import SYNC_BYTES
+from net.peers.limits import SYNC_BYTES, WRITEBACK_BYTES_MIN
 from net.peers.packing import checksum_of, unpacked
 from net.peers.stream import Chunk, PackedChunk
 from net.store import files
@@ -22,6 +23,9 @@ from net.store.errors import StoreError
 from net.store.installing import install
 from net.store.seal import SECTOR_SIZE, TRAILER_SIZE
 from net.store.store import Store, retire
+from net.store.writeback import Writeback
+
+_WAIT_S = 0.01
 
 Load = Callable[[Store], Steps[tuple[State, list[int]]]]
 """Reads a store's rows: returns the state, and the rows to delete. Raises StoreError."""
@@ -38,6 +42,7 @@ class Part:
         "_file",
         "_hashed",
         "_unsynced",
+        "_writeback",
         "_written",
         "disk",
         "path",
@@ -49,6 +54,7 @@ class Part:
         self.path = path
         self.size_bytes = size_bytes
         self._file: File | None = None
+        self._writeback: Writeback | None = None
         self._written = 0
         self._unsynced = 0
         self._hashed = hashlib.sha256()
@@ -72,6 +78,8 @@ class Part:
         assert offset == self._written, "INV-SNAPSHOT-CONTIGUOUS"
         if self._file is None:
             self._file = self.disk.create(self.path)
+            if self.size_bytes >= WRITEBACK_BYTES_MIN:
+                self._writeback = Writeback.begin(self.disk, self.path)
         content = memoryview(data)[: max(0, self.size_bytes - TRAILER_SIZE - offset)]
         if content:
             self._file.write(offset, content)
@@ -79,13 +87,13 @@ class Part:
         self._written += len(data)
         self._unsynced += len(data)
         if self._unsynced >= SYNC_BYTES:
-            self._file.datasync()
+            if self._writeback is None or not self._writeback.follow():
+                self._file.datasync()
             self._unsynced = 0
         return content
 
-    def finish(self) -> None:
-        """Make the file durable and close it. Raises StoreError if it is not what was sent."""
-        assert self._file is not None, "INV-SNAPSHOT-CONTIGUOUS"
+    def verify(self) -> None:
+        """Raise StoreError unless the file is what was sent."""
         assert self._written == self.size_bytes, "INV-SNAPSHOT-CONTIGUOUS"
         if self.size_bytes % SECTOR_SIZE != TRAILER_SIZE:
             raise StoreError(f"incomplete snapshot of {self.size_bytes} bytes")
@@ -94,11 +102,24 @@ class Part:
                 f"damaged during transfer: it states SHA-256 {self._digest.hex()}, "
                 f"its content has {self._hashed.hexdigest()}"
             )
+
+    def written_out(self) -> Steps[None]:
+        """Wait, in slices, until `finish` has little left to write."""
+        while self._writeback is not None and not self._writeback.has_caught_up(_WAIT_S):
+            yield
+
+    def finish(self) -> None:
+        """Make the file durable and close it. Raises StoreError if it is not what was sent."""
+        assert self._file is not None, "INV-SNAPSHOT-CONTIGUOUS"
+        self.verify()
         self._file.datasync()
         self.close()
 
     def close(self) -> None:
         """Close the file."""
+        if self._writeback is not None:
+            self._writeback.close()
+            self._writeback = None
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -106,8 +127,7 @@ class Part:
     def discard(self) -> None:
         """Close and delete the file."""
         self.close()
-        if self.disk.exists(self.path):
-            self.disk.unlink(self.path)
+        files.sweep(self.disk, self.path)
 
 
 @define(eq=False)
@@ -134,42 +154,42 @@ class Stager:
     """The incarnation of this member's directory, which a received store gets."""
 
     def staging(self, part: Part) -> Steps[Loaded | str]:
-        """Make a complete part a durable generation and load it, or return why it is refused.
+        """Load a complete part and make it a durable generation, or return why it is refused.
 
-        If the disk is full, nothing of it is left.
+        If it is refused, or the disk is full, nothing of it is left.
         """
-        disk, directory = self.disk, self.directory
-        generation = max(files.generations(disk, directory)) + 1
         try:
-            store = self._opened(part, generation)
+            part.verify()
+            with closing(Store.open_received(self.disk, part.path, vfs=self.vfs)) as received:
+                if received.meta.cluster_id != self.cluster_id:
+                    raise StoreError(f"it belongs to cluster {received.meta.cluster_id:x}")
+                yield
+                state, dead = yield from self.load(received)
+            yield from part.written_out()
+            part.finish()
+            store = self._installed(part)
         except (StoreError, DiskFull) as error:
-            files.sweep(disk, files.state_path(directory, generation))
             part.discard()
             return str(error)
-        yield
-        try:
-            state, dead = yield from self.load(store)
-        except StoreError as error:
-            store.close()
-            retire(disk, directory, generation)
-            return str(error)
-        return Loaded(generation, store, state, dead)
+        return Loaded(store.generation, store, state, dead)
 
-    def _opened(self, part: Part, generation: int) -> Store:
+    def _installed(self, part: Part) -> Store:
         disk, directory, vfs = self.disk, self.directory, self.vfs
-        part.finish()
-        facts = install(
-            disk,
-            part.path,
-            directory,
-            generation=generation,
-            member_id=self.member_id,
-            vfs=vfs,
-            incarnation=self.incarnation,
-        )
-        if facts.cluster_id != self.cluster_id:
-            raise StoreError(f"it belongs to cluster {facts.cluster_id:x}")
-        return Store.open(disk, directory, generation=generation, vfs=vfs, alone=False)
+        generation = max(files.generations(disk, directory)) + 1
+        try:
+            install(
+                disk,
+                part.path,
+                directory,
+                generation=generation,
+                member_id=self.member_id,
+                vfs=vfs,
+                incarnation=self.incarnation,
+            )
+            return Store.open(disk, directory, generation=generation, vfs=vfs, alone=False)
+        except (StoreError, DiskFull):
+            retire(disk, directory, generation)
+            raise
 
     def retire(self, loaded: Loaded) -> None:
         """Close and delete a generation that is not in use."""

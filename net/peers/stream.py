@@ -266,14 +266,16 @@ class Incoming:
         self._received = received
         self._held.append(chunk)
 
-    def chunks(self) -> list[Chunk | PackedChunk]:
-        """Return the chunks to write next, which may be none."""
-        held, self._held = self._held, []
-        return held
+    def chunks(self, size_bytes: int) -> list[Chunk | PackedChunk]:
+        """Return the chunks to write next, which may be none: those that begin within this size."""
+        held = self._held
+        taken = [each for each in held if each.offset < held[0].offset + size_bytes]
+        del held[: len(taken)]
+        return taken
 
     def batch(self) -> tuple[int, bytes] | None:
         """Return the next chunks of the plain form as (offset, bytes); None if there are none."""
-        plain = [each for each in self.chunks() if isinstance(each, Chunk)]
+        plain = [each for each in self.chunks(WINDOW_BYTES) if isinstance(each, Chunk)]
         return (plain[0].offset, b"".join(each.data for each in plain)) if plain else None
 
     def wrote(self, offset: int) -> SnapshotWritten:

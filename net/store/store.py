@@ -20,6 +20,7 @@ Invariants: INV-STORE-FORWARD (the applied index never goes back), INV-CHANGE-DE
 are consecutive).
 """
 
+import os.path
 import threading
 from collections import deque
 from collections.abc import Generator, Iterator
@@ -199,6 +200,23 @@ class Store:
             except BaseException:
                 database.close()
                 raise
+        return store
+
+    @classmethod
+    def open_received(cls, disk: Disk, path: str, *, vfs: str | None = None) -> Self:
+        """Open the file of a received snapshot to load it; it is no generation, nor durable yet.
+
+        It syncs nothing of a file that is in WAL mode. Raises StoreError as `open` does.
+        """
+        with disk_errors(path), ExitStack() as failed:
+            database = failed.enter_context(closing(connection.writer(path, vfs=vfs)))
+            schema.migrate(database)
+            store = cls(
+                disk, database, os.path.dirname(path), generation=0, facts=meta.read(database)
+            )
+            store._require_whole()
+            store._require_sound()
+            failed.pop_all()
         return store
 
     @classmethod

@@ -32,14 +32,20 @@ class Transfer:
 
 def test_without_clients_and_with_quick_ones_there_is_no_pause() -> None:
     transfer = Transfer({1: 1000})
-    assert transfer.pauses(2, {}) + transfer.pauses(2, {16: 99, 500: 1}) == [0] * 4
+    assert transfer.pauses(2, {}) + transfer.pauses(2, {32: 99, 500: 1}) == [0] * 4
     assert transfer.pacer.observes_at_ms == 5 * INTERVAL_MS
 
 
 def test_the_pause_doubles_up_to_a_limit_while_clients_suffer_and_shrinks_afterwards() -> None:
     transfer = Transfer({1: 1000})
-    assert transfer.pauses(8, {1: 98, 17: 2}) == [1, 2, 4, 8, 16, 32, 32, 32]
+    assert transfer.pauses(8, {1: 98, 33: 2}) == [1, 2, 4, 8, 16, 32, 32, 32]
     assert transfer.pauses(13, {1: 100}) == [24, 18, 13, 10, 7, 5, 4, 3, 2, 1, 1, 1, 0]
+
+
+def test_a_slow_moment_that_leaves_the_p99_of_the_last_second_alone_causes_no_pause() -> None:
+    transfer = Transfer({1: 1000})
+    transfer.pauses(30, {1: 100})
+    assert transfer.pauses(3, {1: 95, 500: 5}) == [0, 0, 1]
 
 
 def test_clients_that_were_slow_before_may_become_twice_as_slow() -> None:

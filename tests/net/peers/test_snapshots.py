@@ -71,6 +71,8 @@ def copying(monkeypatch: pytest.MonkeyPatch) -> None:
 def form(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "plain":
         monkeypatch.setattr(snapshots, "OFFERS_PACKED", 0)
+    else:
+        monkeypatch.setattr(staging, "WRITEBACK_BYTES_MIN", 0)
 
 
 @pytest.mark.usefixtures("form")
@@ -180,7 +182,7 @@ def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
     world.close()
 
 
-@pytest.mark.parametrize(("took_ms", "pause_ms"), [(16, 0), (17, 8)])
+@pytest.mark.parametrize(("took_ms", "pause_ms"), [(32, 0), (33, 8)])
 def test_reads_of_a_snapshot_pause_while_clients_wait_too_long(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch, took_ms: int, pause_ms: int
 ) -> None:
