@@ -111,16 +111,17 @@ class _Shim(apsw.VFSFile):
     ) -> None:
         super().__init__(below, name, flags)
         self.path = path
-        self._is_real = below == NATIVE_VFS
         self._descriptor: int | None = None
+        self._was_synced = False
+        if below == NATIVE_VFS and not flags[1] & apsw.SQLITE_OPEN_READONLY:
+            # Now: later the path may name another file.
+            with suppress(OSError):  # Too many open files: SQLite's own descriptor serves.
+                self._descriptor = os.open(path, os.O_RDONLY)
 
     def xSync(self, flags: int) -> None:
-        if self._descriptor is None:
-            if self._is_real:
-                # Before the sync: a descriptor hears of all failed writes since it was opened.
-                with suppress(OSError):  # Too many files, or it is deleted: SQLite's own serves.
-                    self._descriptor = os.open(self.path, os.O_RDONLY | os.O_CLOEXEC)
+        if self._descriptor is None or not self._was_synced:
             super().xSync(flags)  # Its first one also syncs the directory of a new file.
+            self._was_synced = True
             return
         try:
             os.fdatasync(self._descriptor)

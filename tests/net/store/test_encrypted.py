@@ -213,3 +213,22 @@ def test_the_descriptors_for_syncs_leave_the_locks_and_end_with_the_store(
         lock = f":{os.stat(store.path).st_ino} "
         assert any(lock in each for each in Path("/proc/locks").read_text().splitlines())
     assert descriptors() == []
+
+
+def test_a_database_syncs_its_own_files_when_others_have_taken_their_names(
+    disk: EncryptedDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced: set[Path] = set()
+    (directory := tmp_path / "data").mkdir()
+    path = str(directory / "state-1.db")
+    connection.writer(path, vfs=disk.vfs.name, create=True).close()
+    with closing(connection.writer(path, vfs=disk.vfs.name)) as database:
+        database.run("CREATE TABLE a(a)")
+        shutil.copytree(directory.rename(tmp_path / "aside"), directory)
+        monkeypatch.setattr(
+            os, "fdatasync", lambda each: synced.add(Path(f"/proc/self/fd/{each}").resolve().parent)
+        )
+        for name in "bc":
+            database.checkpoint(truncate=False)
+            database.run(f"CREATE TABLE {name}(a)")
+    assert synced == {tmp_path / "aside"}
