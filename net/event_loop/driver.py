@@ -67,7 +67,7 @@ from net.journal import Journal
 from net.observe.metrics import Metrics
 from net.raft import replicator as raft
 from net.raft.changes import change_of
-from net.raft.messages import SHORT_ENTRY_BYTES_MAX, forwards_long_entry
+from net.raft.messages import READ_INDEX_REQUEST, SHORT_ENTRY_BYTES_MAX, forwards_long_entry
 from net.raft.replicator import Replicator
 from net.store.store import Store
 
@@ -113,6 +113,8 @@ class Driver:
         self._flushes = Flushes(self.space, pace)
         self._background = BackgroundWork(node, metrics, clock_us)
         self._apply_queue = ApplyQueue(pace)
+        self.unapplied = self._apply_queue.waiting
+        """Committed entries that wait to be applied. Others only read it."""
         self._outbox = Outbox()
         self._staged_snapshots = StagedSnapshots()
         self._timers = Timers(pace.idle_ms)
@@ -174,7 +176,7 @@ class Driver:
         )
         if syncs.waiting and not syncs.is_syncing:
             is_awaited = self._outbox.is_holding or sum(self.engine.members.values()) <= 1
-            syncs.request_sync(io, is_awaited=is_awaited)
+            syncs.request_sync(io, is_awaited=is_awaited, now_ms=now_ms)
         return io
 
     def release(self, batch: int) -> list[PeerMessage]:
@@ -200,7 +202,14 @@ class Driver:
         if self._outbox.unanswered or self.node.failed:
             self._review_replies()
         if syncs.waiting:
-            syncs.request_sync(io, is_awaited=False)
+            syncs.request_sync(io, is_awaited=False, now_ms=now_ms)
+
+    def apply_rest(self, now_ms: int) -> None:
+        """Apply the entries that waited for the turn's sync to begin, as its slice has room."""
+        self._apply_some(now_ms)
+        self._pass_requests(now_ms)
+        if self._outbox.unanswered or self.node.failed:
+            self._review_replies()
 
     def end_turn(self, now_ms: int) -> None:
         """Do a slice of long work, write to the store, and say when the next turn is due."""
@@ -258,6 +267,13 @@ class Driver:
                 self._perform(self.node.step(decoded), self.node.now_ms)
         elif len(data) <= SHORT_ENTRY_BYTES_MAX or _may_send_long(self.node, peer, data):
             self._raft_inputs.append(new(raft.Receive, (peer, data)))
+            if data[:1] == READ_INDEX_REQUEST:
+                self._note_read()
+
+    def _note_read(self) -> None:
+        """Note a linearizable read, of a client or of a follower."""
+        if self.journal.last_index > self.engine.commit_index:
+            self.writer.syncs.note_concurrent_read(self.node.now_ms)
 
     def _take(self, given: DriverInput) -> None:
         """Take an input that is neither a peer's message nor for the core."""
@@ -423,6 +439,7 @@ class Driver:
         """
         if self._has_stepped and (reads := self.node.begin_reads()):
             self._perform(reads, now_ms)
+            self._note_read()
         proposals = self.proposals
         if not (proposals.waiting or proposals.changes or proposals.held):
             return

@@ -6,6 +6,7 @@ turn has this order:
     1. Collect finished syncs and jobs, the inbox, and the messages of peers.
     2. The driver proposes, appends to the journal, and applies.
     3. Sync the journal: in the background, or inline for a lone batch, which is then applied.
+       A follower applies older entries only now: its leader waits for that sync.
     4. Send messages and answers, so that others work during step 5.
     5. The driver does its housekeeping: the store, and a slice of long work.
     6. Send what that produced, and start jobs.
@@ -63,6 +64,8 @@ class MemberLoop:
         io = driver.begin_turn(now_ms, inputs)
         if io.sync:
             self._sync(io, now_ms)
+        if driver.unapplied:
+            driver.apply_rest(now_ms)
         if io.sends or io.replies or io.notices:
             self._send(io)
             host.flush()

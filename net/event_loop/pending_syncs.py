@@ -10,12 +10,14 @@ from net.event_loop.driver_io import Io
 
 LONE_BYTES_MAX = 4_096
 """A batch up to this size suggests a single client, so that an inline sync delays few requests."""
+BESIDE_READS_MS = 100
+"""For so long after a read came during a write, no sync is inline: reads would wait for it."""
 
 
 class PendingSyncs:
     """Batches that wait for an fsync. Owned by the driver."""
 
-    __slots__ = ("_size_bytes", "appended", "is_syncing", "waiting")
+    __slots__ = ("_shared_until_ms", "_size_bytes", "appended", "is_syncing", "waiting")
 
     def __init__(self) -> None:
         self.waiting: deque[tuple[int, int, Callable[[], None] | None]] = deque()
@@ -25,6 +27,7 @@ class PendingSyncs:
         self.appended = 0
         """The number of the newest batch."""
         self.is_syncing = False
+        self._shared_until_ms = 0
 
     def add(
         self, sequence: int, then: Callable[[], None] | None = None, *, size_bytes: int = 0
@@ -38,9 +41,13 @@ class PendingSyncs:
         """Whether one small batch waits, and no sync is under way."""
         return not self.is_syncing and len(self.waiting) == 1 and self._size_bytes <= LONE_BYTES_MAX
 
-    def request_sync(self, io: Io, *, is_awaited: bool) -> None:
+    def note_concurrent_read(self, now_ms: int) -> None:
+        """Note a read that came while a write was not committed: there is more than one client."""
+        self._shared_until_ms = now_ms + BESIDE_READS_MS
+
+    def request_sync(self, io: Io, *, is_awaited: bool, now_ms: int = 0) -> None:
         """Ask the loop, through `io`, to sync all batches. `is_awaited` becomes `Io.is_awaited`."""
-        io.is_lone = self.is_lone
+        io.is_lone = now_ms >= self._shared_until_ms and self.is_lone
         self.is_syncing = True
         io.sync = self.appended
         io.is_awaited = is_awaited

@@ -196,6 +196,8 @@ _NAMES = {kind: each.__name__ for kind, (each, _) in _KINDS.items()} | {
     _APPEND: AppendEntries.__name__,
     _PROPOSAL: ForwardedProposal.__name__,
 }
+READ_INDEX_REQUEST = bytes([_FIXED[ReadIndexRequest][0]])
+"""The first byte of such a message."""
 _APPEND_HEAD = Struct(">BQQQQQI")
 _PROPOSAL_HEAD = Struct(">BQQ")
 _ENTRY_HEAD = Struct(">QI")

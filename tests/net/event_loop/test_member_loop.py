@@ -9,8 +9,10 @@ from net.disk import DiskFull
 from net.event_loop.driver_io import RAFT, Job, PeerMessage
 from net.event_loop.inbox import Inbox
 from net.event_loop.member_loop import MemberLoop
+from net.event_loop.pending_syncs import BESIDE_READS_MS
 from net.event_loop.store_buffer import Pace
 from net.event_loop.timers import NEVER_MS
+from net.raft import messages
 from net.raft.replicator import Entry, Persist, Persisted, RaftOutput, Receive, Role
 from sim.environment.manual_loop import ManualHost
 from tests.support.driver_world import DriverWorld, put
@@ -115,6 +117,33 @@ def test_on_a_slow_disk_a_lone_write_is_answered_after_a_sync_in_the_background(
     assert trace.turn() == ["answer a", "flush, stored 1"]
 
 
+def test_after_a_read_came_during_a_write_no_sync_is_inline_for_a_time(traced):
+    trace = traced(is_quick=True)
+    trace.turn(put("a", bytes(5_000)))
+    trace.turn(QueryReceived("b", Range(b"k")))
+    trace.finish_sync()
+    trace.turn()
+    assert trace.turn(put("c", b"value")) == ["start sync"]
+    trace.finish_sync()
+    trace.turn()
+    trace.world.now_ms += BESIDE_READS_MS
+    assert trace.turn(put("d", b"value"))[0] == "inline"
+
+
+def test_a_client_that_reads_between_its_writes_keeps_inline_syncs(traced):
+    trace = traced(is_quick=True)
+    trace.turn(put("a", b"value"))
+    trace.turn(QueryReceived("b", Range(b"k")))
+    assert trace.turn(put("c", b"value"))[0] == "inline"
+
+
+def test_a_leader_does_not_sync_inline_while_followers_read_beside_writes(traced):
+    trace = traced(is_quick=True, engine=OneOfThree(leads=True))
+    trace.turn(HEARD)
+    asked = PeerMessage(2, RAFT, messages.encode(messages.ReadIndexRequest(1, 7)))
+    assert trace.turn(asked)[0] == "start sync"
+
+
 def test_a_read_does_not_wait_for_an_inline_sync(traced):
     steps = traced(is_quick=True).turn(put("a", b"value"), QueryReceived("b", Range(b"k")))
     assert steps == ["answer b", "flush, stored 1", "inline", "answer a", "flush, stored 1"]
@@ -137,9 +166,8 @@ def test_what_is_committed_does_not_wait_for_a_slow_disk(traced):
     trace.turn(HEARD)
     trace.finish_sync()
     trace.turn()
-    trace.loop.inbox.inputs.append(HEARD)
-    assert trace.loop.turn(0) == 0, "the next turn is due at once"
-    assert (trace.turn(), trace.world.node.state.revision) == ([], 2)
+    assert trace.turn(HEARD) == ["not inline", "start sync"]
+    assert trace.world.node.state.revision == 2
 
 
 def test_a_leader_sends_before_its_sync_and_learns_of_that_once_in_its_next_turn(traced):
