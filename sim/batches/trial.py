@@ -23,6 +23,7 @@ from sim.fuzzers.shrinking import shrunk
 from sim.generation.encryption import with_encryption
 from sim.generation.forks import alike, forked
 from sim.generation.generate import make_plan
+from sim.generation.leadership import with_avoiding_member
 from sim.generation.plan_file import read_plan, write_plan
 from sim.generation.quotas import with_quotas
 from sim.generation.variety import varied, with_drawn_scenario, with_extras
@@ -69,6 +70,7 @@ def batch_plan(
     if not drawn.get("scenario"):
         drawn = with_extras(seed, varied(seed, drawn), tier=tier)
     plan = with_quotas(plan_of(seed, drawn, off=off, tier=tier), overrides)
+    plan = with_avoiding_member(plan, overrides)
     return with_encryption(plan, overrides) if tier == 2 else plan
 
 

@@ -100,9 +100,10 @@ def engine_of(
             return engine_alone(member_id, bounds, base=base, entries=entries)
         case "raft" | "pysyncobj":
             is_new = bounds.last_index <= 1 and not bounds.applied_index
+            delay_ms = ELECTION_MS if member_id == options.avoids_leading else 0
             config = RaftConfig(
                 member_id,
-                Timing(HEARTBEAT_MS, ELECTION_MS),
+                Timing(HEARTBEAT_MS, ELECTION_MS, campaign_delay_ms=delay_ms),
                 kept_entries=KEPT_ENTRIES,
                 kept_bytes=KEPT_BYTES,
                 message_bytes=options.pack_bytes,
@@ -161,6 +162,7 @@ def node_config(options: Options, member_id: int, origin: int) -> NodeConfig:
         limits=options.limit_pairs,
         compacts_for_room=options.keeps_room,
         disarms_nospace=options.keeps_room,
+        avoids_leading=member_id == options.avoids_leading,
     )
 
 

@@ -33,6 +33,7 @@ _SIMPLER: Final[Mapping[str, tuple[object, ...]]] = {
     "segment_bytes": (16_384,),
     "quota_bytes": (1 << 40,),
     "keeps_room": (False,),
+    "avoids_leading": (0,),
     "slices": (0,),
     "inline_percent": (0, 100),
     "tick_ms": (100,),

@@ -120,6 +120,8 @@ class Options:
     """Each member's limits on prefixes, as `--quota-prefix` takes them."""
     keeps_room: bool = field(default=False, kw_only=True)
     """Whether members compact before the quota is reached, and end NOSPACE by themselves."""
+    avoids_leading: int = field(default=0, kw_only=True)
+    """The member that runs with `--avoid-leading`; 0: none."""
     faults: tuple[str, ...] = ()
     """Enabled fault groups: message, partition, clock, process, disk, operations, client."""
     bug: str = ""

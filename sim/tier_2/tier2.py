@@ -17,6 +17,7 @@ from typing import Final
 
 import apsw
 import trio
+from attrs import evolve
 
 from core.model.ids import Index
 from net import faultpoint
@@ -491,7 +492,7 @@ class Tier2Cluster(Disks, Directories2):
             number,
             world,
             traits,
-            configured(options),
+            evolve(configured(options), avoids_leading=number + 1 == options.avoids_leading),
             disk,
             clock,
             self,
