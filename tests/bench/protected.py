@@ -15,11 +15,12 @@ from typing import Any, Final  # any: click hands the options over untyped
 import attrs
 import click
 
+from jepsen.environment.ports import free_ports
 from tests.bench.cells import Cell, all_cells, chosen
 from tests.bench.report import ratio
 from tests.bench.results import Results, compare
 from tests.bench.run import Bench, run_command, say, shared_options
-from tests.bench.servers import Kind, Server, settle_all, trine
+from tests.bench.servers import Kind, Place, Server, settle_all, trine
 
 LONE: Final = ("range/512/1x1", "put/512/1x1", "update/2048/1x1")
 PIPELINED: Final = ("range/512/16x16", "put/512/16x16", "update/2048/16x16")
@@ -57,11 +58,14 @@ class Seat:
         self.server.settle(patience_s)
 
 
-def enable_users(server: Server) -> dict[str, str]:
-    """Add root, and a user who may read and write /registry/; return the generator's options."""
+def enable_users(server: Server, port: int) -> dict[str, str]:
+    """Add root, and a user who may read and write /registry/; return the generator's options.
+
+    `port` has no TLS. With TLS the user is the common name of the certificate, and has no token.
+    """
 
     def ask(path: str, **request: object) -> dict[str, str]:
-        link = http.client.HTTPConnection("127.0.0.1", server.place.client_port, timeout=30)
+        link = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
         with closing(link):
             link.request("POST", f"/v3/auth/{path}", json.dumps(request))
             answer = link.getresponse()
@@ -80,7 +84,20 @@ def enable_users(server: Server) -> dict[str, str]:
     return {
         option: ask("authenticate", name=name, password=PASSWORD)["token"]
         for option, name in (("token", "bench"), ("root_token", "root"))
+        if name == "root" or server.place.certificate is None
     }
+
+
+def asking_for_certificates(kind: Kind, plain_port: int) -> Kind:
+    """Return a kind that needs a client's certificate, and has a port without TLS for set-up."""
+
+    def command(place: Place) -> list[str]:
+        assert place.certificate is not None
+        flags = ["--client-cert-auth=true", f"--trusted-ca-file={place.certificate.certificate}"]
+        flags.append(f"--listen-client-urls={place.client_url},http://127.0.0.1:{plain_port}")
+        return [*kind.command(place), *flags]
+
+    return attrs.evolve(kind, command=command)
 
 
 def kinds_of(bench: Bench, flags: Sequence[str]) -> list[Kind]:
@@ -99,9 +116,14 @@ def measure(bench: Bench, flags: Sequence[str]) -> None:
     """Measure pipelined requests on all servers, and lone ones on the plain two."""
     settings = bench.settings = attrs.evolve(bench.settings, kinds=kinds_of(bench, flags))
     cells = chosen(all_cells(settings.keys), settings.patterns or (*LONE, *PIPELINED))
-    servers, seats = bench.servers(tls=False), list[Seat]()
+    servers, seats = bench.servers(tls=settings.tls == "on"), list[Seat]()
+    plain_ports: dict[str, int] = {}
     with ExitStack() as stack:
         for server in servers:
+            plain_ports[server.name] = server.place.client_port
+            if server.place.certificate is not None:
+                (plain_ports[server.name],) = free_ports(1)
+                server.kind = asking_for_certificates(server.kind, plain_ports[server.name])
             server.start()
             stack.callback(server.stop)
         for server in servers:
@@ -109,7 +131,8 @@ def measure(bench: Bench, flags: Sequence[str]) -> None:
             for value, prefix in {(e.options["value"], e.options["prefix"]) for e in _read(cells)}:
                 population = {"keys": settings.keys, "value": value, "prefix": prefix}
                 bench.generator.run("preload", **server.target, **population)
-            seats.append(Seat(server, enable_users(server) if USERS in server.name else {}))
+            tokens = enable_users(server, plain_ports[server.name]) if USERS in server.name else {}
+            seats.append(Seat(server, tokens))
             say(f"{server.name} serves")
         bench.turns(
             [
@@ -124,7 +147,7 @@ def measure(bench: Bench, flags: Sequence[str]) -> None:
     for one in compare(Results(facts={}, rows=bench.rows, singles={})):
         for ours, other in RATIOS:
             if (found := one.throughput_ratio(ours, other)) is not None:
-                bench.conclusions.append(f"{one.cell:18} {ours} / {other}: {ratio(found)}")
+                bench.conclusions.append(f"{one.cell:22} {ours} / {other}: {ratio(found)}")
 
 
 def _read(cells: Sequence[Cell]) -> list[Cell]:
@@ -134,6 +157,7 @@ def _read(cells: Sequence[Cell]) -> list[Cell]:
 
 @click.command(context_settings={"show_default": True})
 @shared_options(10_000, "bench-results/protected")
+@click.option("--tls", default="off", type=click.Choice(["off", "on"]), help="users by certificate")
 def main(**given: Any) -> None:
     """Measure one member with users and with encryption at rest, beside a plain one and etcd."""
     population = f"{given['keys']} keys of each size"

@@ -163,7 +163,8 @@ class Server:
         """Return the generator's options for this server."""
         target: dict[str, object] = {"port": self.place.client_port, "host": "127.0.0.1"}
         if self.place.certificate:
-            target["ca"] = self.place.certificate.certificate
+            target["ca"] = target["cert"] = self.place.certificate.certificate
+            target["key"] = self.place.certificate.key
         return target
 
     def start(self) -> None:
@@ -253,6 +254,7 @@ class Server:
         connection = http.client.HTTPConnection(host, port, timeout=10)
         if self.place.certificate:
             context = ssl.create_default_context(cafile=str(self.place.certificate.certificate))
+            context.load_cert_chain(self.place.certificate.certificate, self.place.certificate.key)
             connection = http.client.HTTPSConnection(host, port, timeout=10, context=context)
         try:
             connection.request("GET", "/metrics")

@@ -45,6 +45,8 @@ class Options {
     a.ca = text("ca", "");
     a.port = text("port", "2379");
     a.host = text("host", a.ca.empty() ? "127.0.0.1" : "localhost");
+    a.cert = text("cert", "");
+    a.key = text("key", "");
     a.token = text("token", "");
     a.root_token = text("root-token", a.token);
     return a;

@@ -24,6 +24,7 @@
 
 struct Address {
   std::string host = "127.0.0.1", port = "2379", ca;  // `ca` names a PEM file: speak TLS
+  std::string cert, key;  // PEM files, for a server that asks for a certificate
   // With users: the token of the load, and that of set-up and compactions.
   std::string token, root_token;
 
@@ -135,6 +136,10 @@ class Socket {
       context = SSL_CTX_new(TLS_client_method());
       if (SSL_CTX_load_verify_locations(context, to.ca.c_str(), nullptr) != 1)
         throw std::runtime_error("no certificates in " + to.ca);
+      if (!to.cert.empty() &&
+          (SSL_CTX_use_certificate_chain_file(context, to.cert.c_str()) != 1 ||
+           SSL_CTX_use_PrivateKey_file(context, to.key.c_str(), SSL_FILETYPE_PEM) != 1))
+        throw std::runtime_error(to.cert + ": " + reason());
       SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
       SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     }
