@@ -10,7 +10,6 @@ INV-ACCOUNT-EXACT.
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
-from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
@@ -57,9 +56,6 @@ RULE = Rule()
 
 _PART_CHANGES = 128
 """Changes are fetched so many at a time: a slice of large values ends long before its count."""
-
-_Due = tuple[Version, list[Version] | None]
-"""A change, and the history of its key unless it is known to have replaced nothing."""
 
 _number = attrgetter("number")
 _value_size = attrgetter("value_size")
@@ -144,63 +140,71 @@ class DeltaCursor:
         """Do one slice. `newest`: the number of the newest change."""
         rule = RULE
         last = newest - rule.recent_changes
-        due = _due(log, history, self._revision, self._number, last)
-        if (first := next(due, None)) is None:
-            self._number = max(self._number, last)
+        if changes := self._next(log, last, rule.slice_changes):
+            self._take(changes, last, log, history)
         else:
-            self._take(first[0], chain([first], due), log)
+            self._number = max(self._number, last)
         self.due_at = self._number + rule.recent_changes + rule.waiting_changes + self._postponed
 
-    def _take(self, first: Version, due: Iterator[_Due], log: ChangeLog) -> None:
-        rule = RULE
+    def _next(self, log: ChangeLog, last: int, count: int) -> list[Version]:
+        """Return the first part of the next `count` changes, up to the number `last`."""
+        changes = log.after(self._revision, self._number, min(count, _PART_CHANGES))
+        del changes[bisect_left(changes, last + 1, key=_number) :]
+        return changes
+
+    def _take(
+        self,
+        changes: list[Version],
+        last: int,
+        log: ChangeLog,
+        history: Mapping[bytes, list[Version]],
+    ) -> None:
+        rule, left = RULE, RULE.slice_changes
         size = made = 0
-        change = first
-        for change, older in due:
-            if older is None:
-                continue
-            place = _place_before(older, change)
-            if place < 0 or (value_size := older[place].value_size) < rule.value_bytes_min:
-                continue
-            if (smaller := _as_delta(older, place, change)) is not None:
-                older[place] = smaller
-                log.exchange(smaller)
-                made += value_size
-            size += value_size
-            if size >= rule.slice_bytes:
-                break
-        self._revision, self._number = change.mod, change.number
+        first = change = changes[0]
+        while changes:
+            prefetch(changes, 1)
+            histories = [None if each.version == 1 else history.get(each.key) for each in changes]
+            smaller, count, seen, saved = shrink_each(
+                changes, histories, rule.slice_bytes - size, rule
+            )
+            for version in smaller:
+                log.exchange(version)
+            change, size, made, left = changes[count - 1], size + seen, made + saved, left - count
+            self._revision, self._number = change.mod, change.number
+            changes = self._next(log, last, left) if left and size < rule.slice_bytes else []
         if 100 * made <= rule.saved_percent_min * size and change.version > 1:
             self._number += rule.skipped_slices * (change.number - first.number)
 
 
-def _due(
-    log: ChangeLog, history: Mapping[bytes, list[Version]], revision: int, number: int, last: int
-) -> Iterator[_Due]:
-    """Yield a slice of the changes after the one at `revision` and `number`, up to `last`."""
-    for left in range(RULE.slice_changes, 0, -_PART_CHANGES):
-        changes = log.after(revision, number, min(left, _PART_CHANGES))
-        del changes[bisect_left(changes, last + 1, key=_number) :]
-        if not changes:
-            return
-        prefetch(changes, 1)
-        histories = [None if each.version == 1 else history.get(each.key) for each in changes]
-        prefetch(histories, 1)
-        yield from zip(changes, histories, strict=True)
-        revision, number = changes[-1].mod, changes[-1].number
+def shrink_each(
+    changes: list[Version], histories: list[list[Version] | None], bytes_max: int, rule: Rule, /
+) -> tuple[list[Version], int, int, int]:
+    """Turn what each change replaced into a delta, in the history of its key. It has a native twin.
+
+    It stops once the values that it tried have `bytes_max` bytes. Return the new deltas and bases,
+    the number of changes taken, the bytes of the values tried, and of those returned.
+    """
+    made: list[Version] = []
+    count = seen = saved = 0
+    for change, older in zip(changes, histories, strict=True):
+        count += 1
+        if older is None:
+            continue
+        place = bisect_left(older, change.number, key=_number) - 1
+        if place < 0 or (size := older[place].value_size) < rule.value_bytes_min:
+            continue
+        if (smaller := _as_delta(older, place, change, rule)) is not None:
+            older[place] = smaller
+            made.append(smaller)
+            saved += size
+        seen += size
+        if seen >= bytes_max:
+            break
+    return made, count, seen, saved
 
 
-def _place_before(older: list[Version], change: Version) -> int:
-    """Return the place of the version that a change replaced; -1 if it is compacted."""
-    # A key's puts are numbered, so the place follows from the last one, unless a delete came since.
-    guess = len(older) - 2 - older[-1].version + change.version
-    if 0 <= guess < len(older) - 1 and older[guess + 1] is change:
-        return guess
-    if older[-1].number < change.number:
-        return len(older) - 1
-    return bisect_left(older, change.number, key=_number) - 1
-
-
-def _as_delta(older: list[Version], place: int, successor: Version) -> Version | None:
+def _as_delta(older: list[Version], place: int, successor: Version, rule: Rule) -> Version | None:
     """Return a version as a delta against its key's last base, else against its successor.
 
     A base is returned as it is. None: no delta is small enough.
@@ -210,17 +214,17 @@ def _as_delta(older: list[Version], place: int, successor: Version) -> Version |
         base = _delta_and_base(before)[1] if type(before) is DeltaVersion else before.framed
         if base is whole.framed:
             return whole
-        if (found := _against(whole, before.key, base)) is not None:
+        if (found := _against(whole, before.key, base, rule)) is not None:
             return found
-    return _against(whole, successor.key, successor.framed) if successor.version else None
+    return _against(whole, successor.key, successor.framed, rule) if successor.version else None
 
 
-def _against(whole: Version, key: bytes, base: bytes) -> DeltaVersion | None:
+def _against(whole: Version, key: bytes, base: bytes, rule: Rule) -> DeltaVersion | None:
     """Return a version as a delta against `base`. All versions of a key share the object `key`."""
     _, mod, create, version, lease, number, framed, size, _ = whole
     # A base may outlive its own version. The account of this one must then cover it.
-    room = len(framed) * RULE.percent_max // 100 - max(0, len(base) - len(framed))
-    delta = delta_of(framed, base, room, RULE.match_bytes)
+    room = len(framed) * rule.percent_max // 100 - max(0, len(base) - len(framed))
+    delta = delta_of(framed, base, room, rule.match_bytes)
     if delta is None:
         return None
     return new(DeltaVersion, (key, mod, create, version, lease, number, None, size, base, delta))

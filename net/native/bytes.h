@@ -39,20 +39,29 @@ static inline size_t common_bytes(Span one, Span other) {
   return at;
 }
 
+// Marks the places among sixteen at which the first, the middle and the last byte of `part` are.
+static inline Sixteen candidates(Span part, const uint8_t *text) {
+  const size_t last = part.size - 1, middle = last / 2;
+  return (Sixteen)((sixteen_at(text) == part.start[0]) &
+                   (sixteen_at(text + middle) == part.start[middle]) &
+                   (sixteen_at(text + last) == part.start[last]));
+}
+
 // Returns the offset of the first occurrence of `part`, which is short and not empty; -1 if there
 // is none. memmem first fills a table of 256 bytes, which costs more than most of these searches.
 static inline int64_t offset_of(Span part, Span whole) {
   if (part.size > whole.size) return -1;
   const size_t last = part.size - 1, places = whole.size - last;
+  const uint8_t *const text = whole.start;
   for (size_t at = 0; at < places;) {
-    size_t end = at + 16 <= places ? at + 16 : places;
-    if (end - at == 16 && !is_any_set((Sixteen)((sixteen_at(whole.start + at) == part.start[0]) &
-                                                (sixteen_at(whole.start + at + last) ==
-                                                 part.start[last]))))
-      at = end;
-    for (; at < end; at++)
-      if (whole.start[at] == part.start[0] && whole.start[at + last] == part.start[last] &&
-          !memcmp(whole.start + at, part.start, part.size))
+    while (at + 64 <= places &&
+           !is_any_set(candidates(part, text + at) | candidates(part, text + at + 16) |
+                       candidates(part, text + at + 32) | candidates(part, text + at + 48)))
+      at += 64;
+    while (at + 16 <= places && !is_any_set(candidates(part, text + at))) at += 16;
+    for (size_t end = at + 16 <= places ? at + 16 : places; at < end; at++)
+      if (text[at] == part.start[0] && text[at + last] == part.start[last] &&
+          !memcmp(text + at, part.start, part.size))
         return (int64_t)at;
   }
   return -1;

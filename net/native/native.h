@@ -26,6 +26,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(tombstones, 3)    \
   X(delta_of, 4)      \
   X(restored, 2)      \
+  X(shrink_each, 4)   \
   X(usual_puts, 1)    \
   X(usual_puts_of, 1) \
   X(applied_puts, 2)  \
@@ -72,6 +73,8 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("core.mvcc.delta", delta_of)           \
   X("core.mvcc.delta", restored)           \
   X("core.mvcc.state", CHAIN_FACTOR)       \
+  X("core.mvcc.superseded", DeltaVersion)  \
+  X("core.mvcc.superseded", _as_delta)     \
   X("net.etcd.calls", Call)                \
   X("net.etcd.calls", WatchCall)           \
   X("net.http2.connection", Connection)    \
@@ -105,6 +108,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(method) X(metrics) X(ms) X(now) X(now_ms) X(over) X(passes_requests_on) X(pending_bytes)     \
   X(receiving) X(_request) X(send_credit) X(sending) X(sent) X(state) X(stream) X(streams)       \
   X(streams_opened) X(token) X(took_ms) X(window) X(credentials) X(user_of) X(users)           \
+  X(match_bytes) X(percent_max) X(value_bytes_min)                                               \
   X(accounts) X(replaced) X(revisions) X(room_bytes) X(sizes) X(sums)
 
 #define AS_FUNCTION(name, count) PyObject *native_##name(PyObject *const *args);

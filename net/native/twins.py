@@ -31,6 +31,7 @@ HOMES: Final = {
     "tombstones": "core.mvcc.tombstones",
     "delta_of": "core.mvcc.delta",
     "restored": "core.mvcc.delta",
+    "shrink_each": "core.mvcc.superseded",
     "usual_puts": "core.apply.usual_puts",
     "usual_puts_of": "core.apply.usual_puts",
     "applied_puts": "core.apply.usual_puts",

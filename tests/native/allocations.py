@@ -15,6 +15,7 @@ from core.model.answers import Done, PutAnswer
 from core.model.codec import ProposalId, Proposed, encode, encode_pack
 from core.model.operations import AuthenticatedCommand, Compare, Put, Range, Txn
 from core.mvcc.loading import versions_of
+from core.mvcc.superseded import Rule
 from core.quotas.accounts import Accounts, Cell
 from core.quotas.limits import Limits
 from net.native import twins
@@ -63,6 +64,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
     batch.append(Propose(LARGE, b"", signed))
     batch.append(Propose(LARGE, b"", Put(b"key", b"value", prev_kv=True)))
     versions, proposed = versions_of(ROWS), [Proposed(ProposalId(1, 1), UPDATE)] * 2
+    alike = versions_of([(n, n, 0, b"key", 1, n, 0, 0, 0, b"v" * 900) for n in range(1, 5)])
     notice = Notify(watch.watch_stream, Events(LARGE, 1, b"events", 1, False))
 
     def answers() -> tuple:
@@ -84,6 +86,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "tombstones": lambda: ([b"key", b"other"], LARGE, LARGE),
         "delta_of": lambda: (b"a value", b"the value", LARGE, 2),
         "restored": lambda: (b"\0a value", b"the value"),
+        "shrink_each": lambda: (alike[1:], [alike[:3]] * 3, LARGE, Rule()),
         "usual_puts": lambda: (proposed,),
         "usual_puts_of": lambda: ([signed, UPDATE],),
         "applied_puts": lambda: ([(b"key", b"value", 0, LARGE)], versions[:1]),

@@ -2,6 +2,8 @@
 
 from random import Random
 
+from core.model.records import Version, put_version, tombstone
+from core.mvcc.superseded import Rule
 from net.native import twins
 from tests.support.edits import edited, similar_pair
 
@@ -27,3 +29,36 @@ def compare_deltas(chance: Random, count: int) -> None:
         if delta is not None:
             assert agreed("restored", delta, base) == target
             agreed("restored", edited(chance, delta), edited(chance, base))
+
+
+def compare_shrinking(chance: Random, count: int) -> None:
+    """Assert that both shrink the same versions of random histories, also for a second time."""
+    for _ in range(count):
+        changes = _changes(chance)
+        rule = Rule(
+            value_bytes_min=chance.choice((1, 300)),
+            percent_max=chance.choice((10, 25, 400)),
+            match_bytes=chance.choice((2, 16)),
+        )
+        compacted, bytes_max = chance.choice((0, 5)), chance.choice((1, 2_000, 1 << 20))
+        results = []
+        for form in twins.functions()["shrink_each"]:
+            history: dict[bytes, list[Version]] = {}
+            for each in changes[compacted:-1]:
+                history.setdefault(each.key, []).append(each)
+            histories = [history.get(each.key) for each in changes]
+            returned = [form(changes, histories, limit, rule) for limit in (bytes_max, 1 << 20)]
+            stored = [(type(each), each[:]) for older in history.values() for each in older]
+            results.append((returned, stored))
+        assert results[0] == results[1]
+
+
+def _changes(chance: Random) -> list[Version]:
+    """Return puts of values that mostly resemble the last one, and deletes, of three keys."""
+    changes, value = [], chance.randbytes(400)
+    for number in range(1, chance.randrange(2, 40)):
+        key, odds = chance.choice((b"a", b"a", b"b", b"c")), chance.random()
+        value = chance.randbytes(chance.choice((9, 400))) if odds > 0.9 else edited(chance, value)
+        put = put_version(key, value, number, 1, number, 0, number)
+        changes.append(tombstone(key, mod=number, number=number) if odds < 0.1 else put)
+    return changes

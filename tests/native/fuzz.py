@@ -29,7 +29,7 @@ from net.pb import rpc_pb2 as pb
 from net.transport.listen import PeerInfo
 from tests.native.allocations import fail_each_allocation
 from tests.native.checksums import compare_checksums
-from tests.native.deltas import compare_deltas
+from tests.native.deltas import compare_deltas, compare_shrinking
 from tests.native.lanes import compare_chunks
 from tests.native.rows import compare_rows
 from tests.native.traffic import LEASE_ID, Traffic, damaged
@@ -147,6 +147,7 @@ def main() -> int:
     assert sys.modules[twins.MODULE].__file__.startswith(asked.built)
     for count, seed in enumerate(range(asked.start, asked.start + asked.seeds), start=1):
         compare_deltas(Random(seed), 100)
+        compare_shrinking(Random(seed), 5)
         compare_rows(Random(seed), 10)
         compare_checksums(Random(seed), 100)
         compare_chunks(Random(seed), 2)

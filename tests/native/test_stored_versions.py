@@ -4,13 +4,17 @@ from random import Random
 
 import pytest
 
-from tests.native.deltas import agreed, compare_deltas
+from tests.native.deltas import agreed, compare_deltas, compare_shrinking
 from tests.native.lanes import compare_chunk, compare_chunks
 from tests.native.rows import compare_rows
 
 
 def test_deltas_are_made_and_restored_alike_also_damaged_ones() -> None:
     compare_deltas(Random(2), 3000)
+
+
+def test_the_same_old_versions_become_the_same_deltas() -> None:
+    compare_shrinking(Random(7), 200)
 
 
 @pytest.mark.parametrize("new_bytes", [0, 40_000, 65_534, 65_535, 70_000])
