@@ -5,7 +5,7 @@
 //   load MODE --name value ...
 //
 // MODE   preload | range | put | create | update | list | lease     closed loops
-//        pods | stream | grants                                     the same, for large.py
+//        pods | batches | stream | grants                           the same, for large.py
 //        watch | idle                                               watch streams
 //        cached-get                                                 GETs from a watch cache
 //        clear                                                      delete what `create` made
@@ -37,6 +37,8 @@ std::unique_ptr<Workload> workload(const std::string &mode, Options &o, uint32_t
   if (mode == "update") return std::make_unique<TxnUpdate>(keys, value, lanes, caller);
   if (mode == "list") return std::make_unique<List>(keys, value, uint64_t(o.number("limit", 500)));
   if (mode == "pods") return std::make_unique<Pods>(keys, uint64_t(o.number("updates", 0)), lanes);
+  if (mode == "batches")
+    return std::make_unique<Batches>(keys, value, uint64_t(o.number("updates", 0)));
   if (mode == "stream") return std::make_unique<StreamedList>(keys, value);
   if (mode == "grants") return std::make_unique<Grants>(keys.count);
   throw std::runtime_error("no such mode: " + mode);
@@ -45,9 +47,9 @@ std::unique_ptr<Workload> workload(const std::string &mode, Options &o, uint32_t
 Line closed_loop(const std::string &mode, Options &o) {
   Plan plan;
   plan.to = o.address();
-  plan.to_the_end = mode == "preload" || mode == "pods" || mode == "grants";
+  plan.to_the_end = mode == "preload" || mode == "pods" || mode == "batches" || mode == "grants";
   plan.connections = uint32_t(o.number("connections", plan.to_the_end ? 4 : 1));
-  plan.streams = uint32_t(o.number("streams", plan.to_the_end ? 32 : 1));
+  plan.streams = uint32_t(o.number("streams", plan.to_the_end && mode != "batches" ? 32 : 1));
   plan.warmup_s = o.number("warmup", 0.5);
   plan.seconds = o.number("seconds", 5);
   plan.compact_ms = o.number("compact-ms", 0);

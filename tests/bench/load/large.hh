@@ -1,4 +1,5 @@
-// Workloads of tests/bench/large.py: updates of pods, lists by RangeStream, many leases.
+// Workloads of tests/bench/large.py: updates of pods, large transactions, lists by RangeStream,
+// many leases.
 #pragma once
 #include "workloads.hh"
 
@@ -59,6 +60,42 @@ struct Pods : Workload {
   Population keys;
   uint64_t left, lanes;
   std::vector<uint64_t> mods, counts;
+};
+
+// Fills a store quickly, 128 puts a transaction: each key once, then `updates` more puts. With
+// updates the values are pods, and each transaction takes evenly spread keys from a random one on.
+struct Batches : Workload {
+  Batches(Population p, size_t size, uint64_t updates)
+      : keys(std::move(p)), values(size), total(keys.count + updates),
+        counts(updates ? keys.count : 0) {
+    if (keys.count < PUTS) throw std::runtime_error("batches: fewer than 128 keys");
+  }
+  const hpack::Constant &method() const override { return path::txn; }
+  bool request(Lane &, uint32_t, std::string &out) override {
+    const bool creates = done < keys.count;
+    const uint64_t count = std::min(PUTS, (creates ? keys.count : total) - done);
+    const uint64_t first = creates ? done : scattered(keys.count);
+    out.clear();
+    for (uint64_t i = 0; i < count; i++) {
+      const auto key = uint32_t((first + i * (creates ? 1 : keys.count / PUTS)) % keys.count);
+      const auto value = counts.empty() ? values.unrelated(key, clock_ns()) : pod(key, counts[key]++);
+      message::put_request(put, keys.key(key), value);
+      operation.clear();
+      message::put_bytes(operation, 2, put);
+      message::put_bytes(out, 2, operation);
+    }
+    done += count;
+    return count;
+  }
+  const char *check(Lane &, std::string_view reply) override {
+    return message::txn_reply(reply).succeeded ? nullptr : "batches: a transaction failed";
+  }
+  static constexpr uint64_t PUTS = 128;
+  Population keys;
+  Values values;
+  uint64_t total, done = 0;
+  std::vector<uint64_t> counts;
+  std::string put, operation;
 };
 
 // The whole population by one RangeStream.
