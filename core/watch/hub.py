@@ -143,13 +143,15 @@ class WatchHub:
         As in etcd there is none for a stream with a watcher of the future, or a compacted one.
         """
         stream.owes_progress = False
-        watchers = stream.watchers.values()
-        if not watchers or any(w.compacted or state.revision < w.start for w in watchers):
-            return
-        if all(w.synced for w in watchers):
-            self.queue_message(stream, Progress(state.revision, -1))
-        else:
+        are_synced = True
+        for watcher in stream.watchers.values():
+            if watcher.compacted or state.revision < watcher.start:
+                return
+            are_synced = are_synced and watcher.synced
+        if not are_synced:
             stream.owes_progress = True
+        elif stream.watchers:
+            self.queue_message(stream, Progress(state.revision, -1))
 
     def unblock(self, stream: WatchStream) -> None:
         """Mark a stream's connection as writable; catch-up then continues its watchers."""

@@ -6,6 +6,7 @@ own ReadIndex request counts as its confirmation. No clock is involved: these ar
 """
 
 from collections.abc import Collection
+from itertools import repeat
 from typing import NamedTuple
 
 from attrs import define, field
@@ -46,9 +47,11 @@ class ReadIndexRounds:
         A member that sends a request in the leader's term knew of no later term when its clients
         asked: the request confirms this member's own round.
         """
-        held = self.held
-        for member in dict.fromkeys(asker.member for asker in held):
-            self.held = [asker for asker in held if asker.member == member]
+        by_member: dict[int, list[ReadIndexClient]] = {}
+        for asker in self.held:
+            by_member.setdefault(asker.member, []).append(asker)
+        for member, askers in by_member.items():
+            self.held = askers
             self.begin(commit, leader)
             self.confirm_one(member, self.newest)
         return self.newest
@@ -75,11 +78,10 @@ class ReadIndexRounds:
     ) -> list[tuple[ReadIndexClient, int]]:
         """Remove the rounds that a majority confirmed; return their requests with their indexes."""
         confirmed: list[tuple[ReadIndexClient, int]] = []
-        for each in list(self.begun):
-            begun = self.begun[each]
-            if sum(member in begun.confirmed for member in voters) >= majority:
+        for each, begun in list(self.begun.items()):
+            if len(begun.confirmed.intersection(voters)) >= majority:
                 del self.begun[each]
-                confirmed += [(asker, begun.index) for asker in begun.askers]
+                confirmed += zip(begun.askers, repeat(begun.index))
         return confirmed
 
     def take_all(self) -> list[ReadIndexClient]:

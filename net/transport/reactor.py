@@ -183,7 +183,8 @@ class Reactor:
 
     def flush(self) -> None:
         """Send all output now. The application may call it within its turn."""
-        touched, self._fed = self._fed, {}
+        # Those with output go first: most connections that were only fed have none.
+        touched: dict[Connection, None] = {}
         application = self._application
         if application.dirty:
             by_codec = self._by_codec
@@ -195,6 +196,9 @@ class Reactor:
                         connection.link.favour()
                     touched[connection] = None
             application.dirty.clear()
+        if self._fed:
+            touched |= self._fed
+            self._fed = {}
         if self._written:
             touched |= self._written
             self._written = {}
@@ -305,7 +309,7 @@ class Reactor:
         application = self._application
         received = 0
         self._unread = ()
-        for at, (handle, what) in enumerate(ready):
+        for read, (handle, what) in enumerate(ready, 1):
             connection = connections.get(handle)
             if connection is None:
                 continue
@@ -323,8 +327,8 @@ class Reactor:
                     continue
                 received += size
                 touched[connection] = None
-                if received > TURN_BYTES_MAX or application.is_full:
-                    self._unread = ready[at + 1 :]
+                if read < len(ready) and (received > TURN_BYTES_MAX or application.is_full):
+                    self._unread = ready[read:]
                     break
         self.received_bytes_total += received
 
