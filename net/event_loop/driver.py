@@ -289,7 +289,8 @@ class Driver:
                 else:
                     assert isinstance(result, int), "INV-JOB-RESULT"
                     # The store holds all up to this index durably, so the journal may drop it.
-                    raft_inputs.append(raft.SnapshotTaken(result, 0))
+                    size_bytes = self.store.size_bytes()
+                    raft_inputs.append(raft.SnapshotTaken(result, 0, size_bytes=size_bytes))
             case JobDone():
                 self.writer.end_preparing()
             case PeerUp(peer) | PeerDown(peer):

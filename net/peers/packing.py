@@ -34,18 +34,18 @@ class Packing:
         if offset >= self._database_bytes:
             trailer = self._digest()[offset - self._database_bytes :]
             return [(len(trailer), _packed(trailer))]
-        return [self._chunk(*each) for each in stream.extents(offset, offset + size_bytes)]
-
-    def _chunk(self, offset: int, size_bytes: int) -> tuple[int, bytes]:
-        frame = _packed(self._pages.pages(offset, size_bytes))
-        if (offset, size_bytes) in self._checksums:
-            self._checksums[offset, size_bytes] = checksum_of(frame)
-        return size_bytes, frame
+        pages = memoryview(self._pages.pages(offset, size_bytes))
+        frames: list[tuple[int, bytes]] = []
+        for at, size in stream.extents(offset, offset + size_bytes):
+            frames.append((size, frame := _packed(pages[at - offset : at - offset + size])))
+            if (at, size) in self._checksums:
+                self._checksums[at, size] = checksum_of(frame)
+        return frames
 
     def _digest(self) -> bytes:
         # A receiver that continues a transfer may have the first chunks from an earlier reader.
         for extent in [each for each, checksum in self._checksums.items() if not checksum]:
-            self._chunk(*extent)
+            self.read(*extent)
         return hashlib.sha256(b"".join(self._checksums.values())).digest()
 
 
@@ -73,7 +73,7 @@ def checksum_of(frame: bytes) -> bytes:
     return frame[-_CHECKSUM_BYTES:]
 
 
-def _packed(data: bytes) -> bytes:
+def _packed(data: bytes | memoryview) -> bytes:
     from lz4 import frame  # Most members never need it.
 
     packed: bytes = frame.compress(

@@ -1,4 +1,4 @@
-"""The entries behind a snapshot in transfer: kept on disk, and sent from there after it.
+"""The entries that a follower far behind still needs: kept on disk, and sent from there.
 
 If a transfer takes longer than the time between two cuts of the log, its receiver would otherwise
 need the next snapshot at once, for ever. The log in memory is cut as usual; only the journal keeps
@@ -8,6 +8,10 @@ more. A follower's hold on it ends when
 * it has made no progress for `STALL_MS`, outside a transfer, which `net.peers` times;
 * the backlog outgrows `RaftConfig.backlog_bytes`, or the disk runs short of room;
 * this member no longer leads.
+
+A follower that falls behind the log in memory gets a hold too, without a snapshot, while it would
+apply what it lacks sooner than it would get the store (`Backlog.worth_bytes`). That hold has no
+time limit, since the follower may be down.
 """
 
 from collections import deque
@@ -21,6 +25,7 @@ from net.raft.messages import encode_append, encode_entries
 from net.raft.progress import Progress
 from net.raft.replica import Replica
 from net.raft.replicator import Entry
+from net.raft.states import LEADER
 
 STALL_MS = 30_000
 """A follower that makes no progress for so long loses its hold."""
@@ -59,9 +64,13 @@ class _Hold:
     is_in_transfer: bool = True
     ends_ms: int | None = None
     """When it ends without progress; None until the first transfer has ended."""
+    spares_snapshot: bool = False
+    """Whether it began in place of a snapshot, not with one."""
 
     def has_ended(self, now_ms: int) -> bool:
-        return not self.is_in_transfer and self.ends_ms is not None and now_ms >= self.ends_ms
+        if self.is_in_transfer or self.spares_snapshot:
+            return False
+        return self.ends_ms is not None and now_ms >= self.ends_ms
 
 
 @define
@@ -73,6 +82,10 @@ class Backlog:
     _holds: dict[int, _Hold] = field(factory=dict[int, _Hold])
     _cuts: deque[tuple[int, int]] = field(factory=deque[tuple[int, int]])
     """(index, bytes) of each cut of the log in memory that the journal has not followed."""
+    worth_bytes: int = field(default=0, init=False)
+    """The longest log that a follower takes sooner than a snapshot; 0 to keep none for that."""
+    _floor: int = field(default=0, init=False)
+    """Index up to which the journal was last allowed to drop."""
 
     def hold_for(self, member: int, index: int) -> int:
         """Keep the log behind a snapshot at `index` or later; return the index to ask for.
@@ -81,11 +94,17 @@ class Backlog:
         """
         if self.stored is None:
             return index
+        self.needs_snapshot(member)
         hold = self._holds.get(member)
         if hold is None or hold.has_ended(self.replica.now_ms):
             hold = self._holds[member] = _Hold(index)
         hold.is_in_transfer = True
         return max(hold.index, min(index, self.stored.first_index - 1))
+
+    def needs_snapshot(self, member: int) -> None:
+        """End a hold that was to spare a member the snapshot."""
+        if (hold := self._holds.get(member)) is not None and hold.spares_snapshot:
+            del self._holds[member]
 
     def transfer_ended(self, member: int, *, succeeded: bool) -> None:
         """Note the end of a transfer. Transfers that fail again and again are no progress."""
@@ -103,6 +122,8 @@ class Backlog:
         holds, cuts, now_ms = self._holds, self._cuts, self.replica.now_ms
         if cut_bytes:
             cuts.append((upto, cut_bytes))
+        if self.worth_bytes:
+            self._hold_for_lagging(progress)
         if holds and self.stored is not None and not self.stored.may_grow():
             self.release()
         for member, hold in list(holds.items()):
@@ -110,13 +131,28 @@ class Backlog:
             if match > hold.index:
                 hold.index, hold.is_in_transfer, hold.ends_ms = match, False, now_ms + STALL_MS
             held_bytes = sum(size for index, size in cuts if index > hold.index)
-            is_too_large = held_bytes > self.replica.config.backlog_bytes
+            is_too_large = held_bytes > self.replica.config.backlog_bytes or (
+                hold.spares_snapshot and held_bytes + self.replica.log.size_bytes > self.worth_bytes
+            )
             if match >= self.replica.log.base_index or is_too_large or hold.has_ended(now_ms):
                 del holds[member]
         floor = min([upto, *(hold.index for hold in holds.values())])
         while cuts and cuts[0][0] <= floor:
             cuts.popleft()
+        self._floor = max(self._floor, floor)
         return floor
+
+    def _hold_for_lagging(self, progress: Mapping[int, Progress]) -> None:
+        """Give a hold to each follower whose next entry has left memory, but not the journal."""
+        replica = self.replica
+        if self.stored is None or replica.role is not LEADER:
+            return
+        oldest = max(self._floor, self.stored.first_index - 1, 1)
+        others = replica.membership.members.keys() - {replica.me}
+        for member, follower in progress.items():
+            is_in_journal = oldest <= follower.match < replica.log.base_index
+            if is_in_journal and member in others and member not in self._holds:
+                self._holds[member] = _Hold(follower.match, False, spares_snapshot=True)
 
     def serves(self, follower: Progress) -> bool:
         """Whether a follower's next entry is no longer in memory, but in its backlog on disk."""

@@ -207,7 +207,7 @@ class RaftEngine:
             case raft.DiskState():
                 self._disk_faults.delay_reported(given)
             case raft.SnapshotTaken():
-                self._snapshots.taken(given.index)
+                self._snapshots.taken(given.index, given.size_bytes)
             case raft.SnapshotSent(peer, succeeded):
                 self._leader.snapshot_sent(peer, succeeded=succeeded)
             case raft.SnapshotReceived():

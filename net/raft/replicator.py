@@ -130,6 +130,8 @@ class SnapshotTaken:
 
     index: int
     term: int
+    size_bytes: int = field(default=0, kw_only=True)
+    """What a follower would have to receive as a snapshot; 0 if that is not known."""
 
 
 class SnapshotSent(NamedTuple):

@@ -1,8 +1,11 @@
 """Snapshots in one member's log: cuts the log behind the store, and replaces it by a leader's.
 
 The store is the snapshot. The engine never sees its bytes, only the index and term where it ends.
-`Leader` decides which follower is sent one.
+A follower gets one if the log no longer has what it lacks, so the length of the log decides which
+of the two it takes: the log reaches back as far as it is the quicker one.
 """
+
+from typing import Final
 
 from attrs import define, field
 
@@ -13,6 +16,11 @@ from net.raft.roles.follower import Follower
 from net.raft.roles.leader import Leader
 from net.raft.roles.transitions import Roles
 from net.raft.states import LEADER
+
+LOG_COST: Final = 3
+"""A follower applies a MiB of small writes in 35 ms, and takes over a MiB of a snapshot in 12."""
+LOG_BYTES_MIN: Final = 16 << 20
+"""So much log is always worth keeping, and a snapshot that costs no more is always quick enough."""
 
 
 @define
@@ -29,14 +37,21 @@ class Snapshots:
     _stored_to: int = field(default=0, init=False)
     """Index up to which the journal could drop entries, if it kept no backlog for a follower."""
 
-    def taken(self, index: int) -> None:
-        """Cut the log, as the store has all up to `index` durably.
+    def taken(self, index: int, store_bytes: int = 0) -> None:
+        """Cut the log, as the store has all up to `index` durably; 0 bytes for an unknown size.
 
-        `kept_entries` stay for followers, or as many of them as fit `kept_bytes`.
+        `kept_entries` stay for followers, or as many of them as fit `kept_bytes`; fewer if the
+        store is so small that a snapshot is quicker. If it is large, the journal keeps more for a
+        follower that lacks them.
         """
         replica, config = self.replica, self.replica.config
+        worth_bytes = store_bytes // LOG_COST
+        self.leader.backlog.worth_bytes = worth_bytes if worth_bytes > LOG_BYTES_MIN else 0
+        kept_bytes = config.kept_bytes
+        if store_bytes:
+            kept_bytes = min(kept_bytes, max(worth_bytes, LOG_BYTES_MIN))
         spared = replica.applied - config.kept_entries
-        self.cut(min(index, max(spared, replica.log.base_within(config.kept_bytes))))
+        self.cut(min(index, max(spared, replica.log.base_within(kept_bytes))))
 
     def cut(self, index: int) -> None:
         """Drop the log up to an index that the store holds durably; a backlog stays on disk."""

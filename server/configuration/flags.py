@@ -557,7 +557,7 @@ _CLUSTER: Final = Section(
             "number",
             "5000",
             "Number of log entries to keep for followers that lag behind; a follower that needs"
-            " older entries receives a snapshot.",
+            " older entries receives a snapshot, unless the leader's journal is quicker.",
             other_names=("experimental-snapshot-catchup-entries",),
         ),
         Flag(

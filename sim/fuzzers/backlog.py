@@ -1,4 +1,4 @@
-"""The backlog: the journal keeps what a follower needs after a snapshot, and only so long."""
+"""The backlog: the journal keeps what a follower far behind needs, and only so long."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -13,6 +13,7 @@ from net.raft.messages import AppendEntries, decode
 from net.raft.progress import Progress
 from net.raft.replica import RaftConfig, Replica
 from net.raft.replicator import Entry, HardState
+from net.raft.states import LEADER
 from sim.fuzzers.fuzzer import Action, Actions, Fuzzer, Setting, same
 
 _TERM: Final = 900
@@ -53,6 +54,8 @@ class _Claim:
     is_in_transfer: bool = True
     since_ms: int | None = None
     """Its last progress; None before the end of its first transfer."""
+    is_instead: bool = False
+    """Whether the follower gets the log instead of a snapshot."""
 
 
 class BacklogFuzzer(Fuzzer):
@@ -67,6 +70,8 @@ class BacklogFuzzer(Fuzzer):
         self._replica = Replica(config, RaftLog((0, 0), ()), members, HardState(_TERM, 1, 0), 0, 0)
         self._journal = _Journal()
         self._backlog = Backlog(self._replica, self._journal)
+        self._replica.role = LEADER
+        self._backlog.worth_bytes = self.pick(0, 12, 40)
         self._progress = {each: Progress(each) for each in _FOLLOWERS}
         self._claims: dict[int, _Claim] = {}
         self._cuts: dict[int, int] = {}
@@ -93,7 +98,7 @@ class BacklogFuzzer(Fuzzer):
         return claim is not None and claim.index < follower.next and is_stored
 
     def _has_stalled(self, claim: _Claim) -> bool:
-        if claim.is_in_transfer or claim.since_ms is None:
+        if claim.is_in_transfer or claim.is_instead or claim.since_ms is None:
             return False
         return self._replica.now_ms - claim.since_ms >= STALL_MS
 
@@ -110,7 +115,7 @@ class BacklogFuzzer(Fuzzer):
     def _hold(self) -> None:
         member, index = self.pick(*_FOLLOWERS), self._replica.log.base_index + self.pick(0, 1)
         claim = self._claims.get(member)
-        if claim is None or self._has_stalled(claim):
+        if claim is None or claim.is_instead or self._has_stalled(claim):
             claim = self._claims[member] = _Claim(index)
         claim.is_in_transfer = True
         due = max(claim.index, self._journal.first_index - 1)
@@ -141,12 +146,17 @@ class BacklogFuzzer(Fuzzer):
         self._cuts.setdefault(base, size)
         journal.has_room = self.odds(0.95)
         self.note("up to", base, "with", size, "bytes; room:", journal.has_room)
+        worth_bytes = self._backlog.worth_bytes
+        for member, follower in self._progress.items():
+            if worth_bytes and max(journal.first_index - 1, 1) <= follower.match < base:
+                self._claims.setdefault(member, _Claim(follower.match, False, is_instead=True))
         for member, claim in list(self._claims.items()):
             if (match := self._progress[member].match) > claim.index:
                 claim.index, claim.is_in_transfer = match, False
                 claim.since_ms = self._replica.now_ms
             held = sum(each for index, each in self._cuts.items() if index > claim.index)
             may_stay = journal.has_room and held <= self._replica.config.backlog_bytes
+            may_stay &= not claim.is_instead or held <= worth_bytes
             if match >= base or not may_stay or self._has_stalled(claim):
                 del self._claims[member]
         due = min([base, *(claim.index for claim in self._claims.values())])

@@ -105,6 +105,19 @@ def backlogs_grow_without_limit() -> Generator[None]:
         yield
 
 
+@found_by("backlog", SMALL_PARTS, budget=10)
+def logs_for_absent_members_outgrow_the_store() -> Generator[None]:
+    """The journal keeps the log for a member that is down, long after a snapshot is quicker."""
+    droppable = Backlog.droppable
+
+    def generous(backlog: Backlog, upto: int, size: int, progress: Mapping[int, Progress]) -> int:
+        with swapped(backlog, "worth_bytes", backlog.worth_bytes << 10):
+            return droppable(backlog, upto, size, progress)
+
+    with swapped(Backlog, "droppable", generous):
+        yield
+
+
 @found_by("scans", SMALL_PARTS)
 def long_lists_take_one_turn() -> Generator[None]:
     """A range of any length is read at once, while all other requests wait."""

@@ -357,6 +357,10 @@ class StoreModel:
         """Always False: this model takes a batch of any size at once."""
         return False
 
+    def size_bytes(self) -> int:
+        """Return the approximate size of a snapshot."""
+        return self.durable.size_bytes
+
     def unmoved_bytes(self) -> int:
         """Return the number of packs that are not durable yet.
 

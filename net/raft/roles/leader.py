@@ -302,6 +302,7 @@ class Leader:
         follower.heard_ms = self.replica.now_ms
         follower.record_response(message.stamp)
         follower.become(SNAPSHOT)
+        self.backlog.needs_snapshot(peer)
 
     def snapshot_sent(self, peer: int, *, succeeded: bool) -> None:
         """Handle the end of a snapshot's transfer."""

@@ -1,12 +1,14 @@
 """The log behind a snapshot in transfer stays on disk until its receiver has caught up."""
 
 from collections.abc import Generator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from core.model.operations import Put
 from net.journal import Journal
+from net.raft import snapshots
 from net.raft.backlog import newest
 from net.raft.replicator import Entry
 from tests.support.peer_world import PeerMember, PeerWorld
@@ -69,6 +71,43 @@ def test_one_snapshot_is_enough_and_what_is_kept_for_it_takes_no_memory(world: P
     write(leader, 12)
     assert (back.jobs_done["stage"], is_level(leader, back)) == (1, True)
     assert on_disk(leader) <= 8
+
+
+@pytest.mark.parametrize(("missed", "snapshots_taken"), [(6, 0), (21, 1)])
+def test_a_follower_of_a_large_store_gets_the_log_as_long_as_that_is_quicker(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch, missed: int, snapshots_taken: int
+) -> None:
+    monkeypatch.setattr(snapshots, "LOG_BYTES_MIN", 1 << 20)
+    leader = world.leader()
+    write(leader, 27)
+    away = next(each for each in world.wholes if each != leader.id)
+    world.kill(away)
+    write(leader, missed)
+    world.run(40_000, step_ms=100)
+    write(leader, 3)
+    assert len(leader.driver.engine._replica.log) <= 2
+    world.begin(away, range(1, 4))
+    world.run(3_000, step_ms=50)
+    back = world.wholes[away]
+    assert (back.jobs_done.get("stage", 0), is_level(leader, back)) == (snapshots_taken, True)
+    write(leader, 6)
+    assert on_disk(leader) <= 8
+
+
+@pytest.mark.parametrize(("missed", "snapshots_taken"), [(6, 0), (9, 1)])
+def test_a_follower_that_lacks_most_of_a_small_store_gets_a_snapshot(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, missed: int, snapshots_taken: int
+) -> None:
+    monkeypatch.setattr(snapshots, "LOG_BYTES_MIN", 1 << 20)
+    with closing(PeerWorld(tmp_path, 3, kept_entries=5_000)) as world:
+        leader = world.leader()
+        away = next(each for each in world.wholes if each != leader.id)
+        world.kill(away)
+        write(leader, missed)
+        world.begin(away, range(1, 4))
+        world.run(3_000, step_ms=50)
+        back = world.wholes[away]
+        assert (back.jobs_done.get("stage", 0), is_level(leader, back)) == (snapshots_taken, True)
 
 
 def test_a_backlog_is_dropped_once_it_outgrows_its_bound(world: PeerWorld) -> None:
