@@ -6,7 +6,7 @@ in their order. That still shows a chunk that is damaged, misplaced, or of anoth
 """
 
 import hashlib
-from typing import Final
+from typing import Any, Final
 
 from net.peers import stream
 from net.store.errors import StoreDamaged
@@ -51,8 +51,7 @@ class Packing:
 
 def unpacked(chunk: stream.PackedChunk) -> bytes:
     """Return a chunk's content, never more than it states. Raises StoreDamaged."""
-    from lz4 import frame  # Most members never need it.
-
+    frame = _lz4()
     data, size_bytes = chunk.frame, chunk.size_bytes
     damaged = f"damaged during transfer: the chunk at byte {chunk.offset}"
     if len(data) <= _FLAGS_AT or not data[_FLAGS_AT] & _HAS_CHECKSUM:
@@ -74,9 +73,15 @@ def checksum_of(frame: bytes) -> bytes:
 
 
 def _packed(data: bytes | memoryview) -> bytes:
-    from lz4 import frame  # Most members never need it.
-
+    frame = _lz4()
     packed: bytes = frame.compress(
         data, content_checksum=True, block_size=frame.BLOCKSIZE_MAX256KB, block_linked=False
     )
     return packed
+
+
+def _lz4() -> Any:
+    """Return the library, which has no types. Most members never need to load it."""
+    from lz4 import frame
+
+    return frame

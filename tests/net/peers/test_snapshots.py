@@ -71,8 +71,6 @@ def copying(monkeypatch: pytest.MonkeyPatch) -> None:
 def form(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "plain":
         monkeypatch.setattr(snapshots, "OFFERS_PACKED", 0)
-    else:
-        monkeypatch.setattr(staging, "WRITEBACK_BYTES_MIN", 0)
 
 
 @pytest.mark.usefixtures("form")

@@ -1,12 +1,13 @@
 """A partly received snapshot accepts bytes in order, once, and is checked at its end."""
 
 import hashlib
+import threading
 from pathlib import Path
 
 import pytest
 
 from net.disk import RealDisk, RealFile
-from net.peers.limits import SYNC_BYTES
+from net.peers.limits import SYNC_BYTES, WRITEBACK_BYTES_MIN
 from net.peers.staging import Part
 from net.store.errors import StoreError
 
@@ -67,3 +68,19 @@ def test_a_large_snapshot_is_synced_as_it_comes(
         part.write(at, bytes(SYNC_BYTES // 4))
     assert [round(at / SYNC_BYTES) for at in synced] == [1, 2]
     part.discard()
+
+
+def test_a_large_part_is_written_out_by_a_thread_and_synced_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced: list[int] = []
+    monkeypatch.setattr(RealFile, "datasync", lambda file: synced.append(file.size_bytes()))
+    content = bytes(WRITEBACK_BYTES_MIN)
+    whole = content + hashlib.sha256(content).digest()
+    part = Part(RealDisk(), str(tmp_path / "part"), len(whole))
+    for at in range(0, len(whole), SYNC_BYTES):
+        part.write(at, whole[at : at + SYNC_BYTES])
+    list(part.written_out())
+    part.finish()
+    assert synced == [len(content)]
+    assert "trine-writeback" not in [each.name for each in threading.enumerate()]
