@@ -140,7 +140,7 @@ def measure(bench: Bench, flags: Sequence[str]) -> None:
                 for turn in range(settings.rounds)
                 for cell in cells
                 for seat in seats
-                if cell.name not in LONE or "+" not in seat.name
+                if settings.patterns or cell.name not in LONE or "+" not in seat.name
             ],
             lambda: settle_all(servers, patience_s=60),
         )
