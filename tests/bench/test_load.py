@@ -51,7 +51,7 @@ def test_right_answers_are_counted_as_requests(generator: Generator, port: int) 
 @pytest.mark.full
 def test_an_answer_of_another_size_is_an_error_each(generator: Generator, port: int) -> None:
     with pytest.raises(GeneratorFailed, match="10000 failed requests: range: another value"):
-        ask(generator, port, value=2048)
+        generator.run("range", port=port, connections=16, streams=16, seconds=60, value=2048)
 
 
 @pytest.mark.full
