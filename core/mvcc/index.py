@@ -136,6 +136,13 @@ class KeyIndex:
         """Return the live versions at positions [low, high); cost O(their number)."""
         return list(map(self.live.__getitem__, self._keys.islice(low, high)))
 
+    def versions_from(self, key: bytes, count: int) -> list[Version]:
+        """Return the first `count` live versions from `key` on.
+
+        It asks for no position. That would build a tree of counts, which each later create updates.
+        """
+        return list(map(self.live.__getitem__, islice(self._keys.irange(key), count)))
+
     def scan_at(self, key: bytes, end: bytes | None, revision: int) -> Iterator[Version]:
         """Yield the versions live at an old revision in key order.
 

@@ -125,13 +125,13 @@ class Counts:
 
     def _scan(self, start: bytes) -> None:
         index, cell_of = self._state.index, self.accounts.cell_of
-        low, high = index.positions(start, None)
-        end = min(high, low + SLICE_KEYS)
-        versions = index.versions_between(low, end)
+        versions = index.versions_from(start, SLICE_KEYS + 1)
+        has_more = len(versions) > SLICE_KEYS
+        del versions[SLICE_KEYS:]
         for cell, group in groupby(versions, lambda version: cell_of(version.key)):
             sizes = [len(version.key) + len(version.framed) for version in group]
             self._grow(cell, len(sizes), sum(sizes) + len(sizes) * _KEY_AND_VERSION_BYTES)
-        self._scan_from = None if end == high else versions[-1].key + b"\0"
+        self._scan_from = versions[-1].key + b"\0" if has_more else None
 
     def _grow(self, cell: Cell, keys: int, grown_bytes: int) -> None:
         self._room_bytes = min(self._room_bytes, cell.grow(keys, grown_bytes))
