@@ -55,8 +55,8 @@ def measure(home: Path, keys: int, value: int) -> Rows:
         stack.callback(learner.kill)
         member.start()
         member.wait_until_serving(generator)
-        population = {**member.target, "keys": keys, "value": value}
-        yield from _timed("fill", member, lambda: checked(generator.run("batches", **population)))
+        load = {**member.target, "keys": keys, "value": value}
+        yield from _timed("fill", member, lambda: checked(generator.run("preload", **load)))
         yield "resident MiB", member.memory().resident / MIB
         yield "store MiB", sum(f.stat().st_size for f in member.place.directory.glob("*.db")) / MIB
         member.kill()
