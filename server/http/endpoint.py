@@ -7,7 +7,7 @@ only, not on the metrics listeners.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import attrs
@@ -36,8 +36,8 @@ from net.transport.listen import PeerInfo, Role
 from net.transport.reactor import Reactor
 from server.http import debug_vars, health
 from server.http.access import Access
-from server.http.compression import compressed
 from server.http.control import Control
+from server.http.scrapes import Scrapes
 from server.version import ETCD_VERSION
 
 if TYPE_CHECKING:
@@ -103,6 +103,7 @@ class HttpEndpoint:
         self._metrics = metrics
         self._identity = identity
         self._exposition: Exposition | None = None
+        self._scrapes = Scrapes(self._metric_parts, services.boundary)
         self._access = access
         self._make_gateway = make_gateway
         self._gateway: Gateway | None = None
@@ -123,8 +124,10 @@ class HttpEndpoint:
         return is_served and request.path.startswith(("/v3/", "/v3beta/"))
 
     def pump(self) -> bool:
-        """Write more of the gateway's long answers; return whether any was written."""
-        return self._gateway is not None and self._gateway.pump()
+        """Write more of /metrics and the gateway's long answers; return whether any was written."""
+        if is_scraped := self._scrapes.is_busy:
+            self._scrapes.pump()
+        return (self._gateway is not None and self._gateway.pump()) or is_scraped
 
     @property
     def is_writing(self) -> bool:
@@ -179,7 +182,7 @@ class HttpEndpoint:
             if answered is not None or peer.role is Role.PEER:
                 return answered
         if path == "/metrics":
-            return compressed(self._scrape(), request)
+            return self._scrapes.ask(request)
         if path == "/debug/vars" and peer.role in _FOR_CLIENTS:
             return self._debug_vars() if request.method == "GET" else method_not_allowed()
         if path == "/version":
@@ -245,10 +248,10 @@ class HttpEndpoint:
             )
         )
 
-    def _scrape(self) -> Http1Response:
-        """Answer /metrics. Imported at the first one: prometheus-client is a tenth of a start."""
+    def _metric_parts(self) -> Iterator[bytes]:
+        """Begin /metrics. Imported at the first one: prometheus-client is a tenth of a start."""
         from server.http.metric_resources import ResourceFamilies
-        from server.http.metrics import CONTENT_TYPE, Exposition
+        from server.http.metrics import Exposition
 
         if self._exposition is None:
             self._exposition = Exposition(
@@ -258,7 +261,7 @@ class HttpEndpoint:
                 refresh=self.refresh,
                 more=(ResourceFamilies(self._driver.node, self._last_report),),
             )
-        return Http1Response(200, self._exposition.text(), CONTENT_TYPE)
+        return self._exposition.parts()
 
     def refresh(self) -> None:
         """Set the gauges that are only updated at a scrape."""

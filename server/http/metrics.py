@@ -1,6 +1,6 @@
 """The text of /metrics: the counters of `net/observe/metrics.py` in Prometheus's format.
 
-Rule: a collector reads everything at the moment of a scrape. The library's own counters are not
+Rule: a collector reads everything during a scrape. The library's own counters are not
 used: their locks and labels cost microseconds an update. `refresh` lets the member write its gauges
 first. The names of the families are in `server/http/metric_table.py`.
 """
@@ -32,9 +32,10 @@ from server.http.metric_table import (
     UNUSED_HISTOGRAMS,
     UNUSED_SCALARS,
 )
+from server.http.scrapes import CONTENT_TYPE as CONTENT_TYPE
 from server.version import ETCD_VERSION, TRINE_BUILD
 
-CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+PART_SAMPLES: Final = 50
 _MICROSECONDS: Final = 1_000_000
 
 
@@ -61,19 +62,29 @@ class Exposition(Collector):
         ProcessCollector(registry=self._registry)
 
     def text(self) -> bytes:
-        """Return the whole text. Cost: about 6 ms, 2 ms the largest slice."""
+        """Return the whole text. Cost: 10 to 30 ms."""
         return b"".join(self.slices())
 
     def slices(self) -> Iterator[bytes]:
-        """Yield the text family by family, so that a scrape does not delay a whole turn."""
+        """Yield the text family by family."""
+        return map(_text_of, self._families())
+
+    def parts(self) -> Iterator[bytes]:
+        """Yield the text in parts of at most `PART_SAMPLES` samples; turns may lie between them.
+
+        The samples of one family are read at one moment.
+        """
+        for family in self._families():
+            samples = family.samples
+            for at in range(0, max(1, len(samples)), PART_SAMPLES):
+                family.samples = samples[at : at + PART_SAMPLES]
+                text = _text_of(family)
+                yield text.split(b"\n", 2)[2] if at else text  # HELP and TYPE stand once.
+
+    def _families(self) -> Iterator[Metric]:
         self.refresh()
         self.metrics.gather_durations()
-        for family in self._registry.collect():
-            # Whole numbers are written as Go writes them, which scripts that read the text expect.
-            text = generate_latest(_One(family)).replace(b".0\n", b"\n")
-            if family.name in _BARE_COUNTERS:
-                text = text.replace(b" untyped\n", b" counter\n", 1)
-            yield text
+        yield from self._registry.collect()
 
     def collect(self) -> Iterator[Metric]:
         """Yield every family that comes from the member's own counters."""
@@ -282,6 +293,14 @@ _BARE_COUNTERS: Final = frozenset(
 )
 
 
+def _text_of(family: Metric) -> bytes:
+    # Whole numbers are written as Go writes them, which scripts that read the text expect.
+    text = generate_latest(_One(family)).replace(b".0\n", b"\n")
+    if family.name in _BARE_COUNTERS:
+        text = text.replace(b" untyped\n", b" counter\n", 1)
+    return text
+
+
 def _network_bytes() -> tuple[int, int]:
     """Return the bytes received and sent in this network namespace, the loopback included."""
     received = sent = 0
@@ -300,7 +319,7 @@ def _family(name: str, type_: str, help_: str) -> Metric:
     """Return an empty family; the library adds `_total` to counters by itself.
 
     It cannot write a counter without that ending, of which etcd has a few: those pass as untyped
-    and get their type back in `Exposition.text`.
+    and get their type back in `_text_of`.
     """
     if type_ != "counter":
         return Metric(name, help_, type_)

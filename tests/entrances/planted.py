@@ -11,7 +11,6 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 
 import apsw
-from attrs import evolve
 
 from core.apply import agreement, machine
 from net.etcd import handlers
@@ -65,8 +64,7 @@ def ignores_sigterm() -> None:
 
 def spoils_metrics() -> None:
     """/metrics has a line that Prometheus cannot read."""
-    scrape = HttpEndpoint._scrape
-    HttpEndpoint._scrape = lambda self: evolve(scrape(self), body=b'spoiled{a="} 1\n')
+    HttpEndpoint._metric_parts = lambda _: iter([b'spoiled{a="} 1\n'])
 
 
 def loses_a_put() -> None:

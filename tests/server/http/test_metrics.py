@@ -8,7 +8,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from net.etcd.auth import METHODS
 from net.observe.metrics import Metrics, PeerMetrics, rpc_table
-from server.http.metrics import Exposition, bound_text
+from server.http.metrics import PART_SAMPLES, Exposition, bound_text
 
 # Families of etcd 3.7.3 as `type name`, without the Go runtime and the proxy.
 ETCD_FAMILIES = (Path(__file__).parent / "etcd_families.txt").read_text().splitlines()
@@ -153,6 +153,14 @@ def test_the_text_can_be_written_family_by_family() -> None:
     exposition = Exposition(busy(), member_id=1)
     slices = list(exposition.slices())
     assert [part.count(b"# TYPE ") for part in slices] == [1] * len(slices)
+
+
+def test_short_parts_make_the_same_text() -> None:
+    exposition = Exposition(busy(), member_id=1)
+    parts = list(exposition.parts())
+    assert max(part.count(b"\n") for part in parts) == PART_SAMPLES + 2
+    changing = re.compile(rb"^(process_|os_fd).*", re.MULTILINE)
+    assert changing.sub(b"", b"".join(parts)) == changing.sub(b"", exposition.text())
 
 
 def test_the_process_is_described() -> None:
