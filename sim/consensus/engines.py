@@ -100,10 +100,9 @@ def engine_of(
             return engine_alone(member_id, bounds, base=base, entries=entries)
         case "raft" | "pysyncobj":
             is_new = bounds.last_index <= 1 and not bounds.applied_index
-            delay_ms = ELECTION_MS if member_id == options.avoids_leading else 0
             config = RaftConfig(
                 member_id,
-                Timing(HEARTBEAT_MS, ELECTION_MS, campaign_delay_ms=delay_ms),
+                _timing_of(options, member_id),
                 kept_entries=KEPT_ENTRIES,
                 kept_bytes=KEPT_BYTES,
                 message_bytes=options.pack_bytes,
@@ -138,6 +137,11 @@ def engine_of(
             )
             elections.engines[member_id] = perfect
             return perfect
+
+
+def _timing_of(options: Options, member_id: int) -> Timing:
+    delay_ms = ELECTION_MS if member_id == options.avoids_leading else 0
+    return Timing(HEARTBEAT_MS, ELECTION_MS, campaign_delay_ms=delay_ms)
 
 
 def node_config(options: Options, member_id: int, origin: int) -> NodeConfig:
