@@ -105,7 +105,7 @@ CASES = [
     ("gateway", "net.gateway.body:next_message", RANGE, OF_RPC),
     ("gateway", "net.gateway.body:Body.only", (*RANGE[:3], LONG), OF_RPC),
     ("gateway", "net.gateway.exchange:text_of", RANGE, OF_RPC),
-    ("http", "server.http.metrics:Exposition.text", ("http", "client", "/metrics"), OF_HTTP),
+    ("http", "server.http.metrics:Exposition.parts", ("http", "client", "/metrics"), OF_HTTP),
     ("http", "server.http.health:answer", ("http", "client", "/readyz"), OF_HTTP),
     ("http", "server.doctor.service:status_page", ("http", "metrics", "/status"), OF_HTTP),
     ("http", "net.transport.http1:Http1Connection.take", ("http", "client", "/version"), CLOSED),
