@@ -176,7 +176,7 @@ class _Loader:
 
     def _take_ascending(self, rows: Sequence[Row], mods: list[int]) -> None:
         versions, keys = versions_of(rows), list(map(_row_key, rows))
-        self._state.subs.update(map(_row_number_and_sub, filter(_row_sub, rows)))
+        self._state.subs.update(map(_row_number_and_sub, compress(rows, map(_row_sub, rows))))
         self._count(versions, keys, 1)
         has_tombstones = not all(map(_put_number, versions))
         if has_tombstones or any(map(_lease, versions)):
