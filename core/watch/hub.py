@@ -324,6 +324,8 @@ class WatchHub:
                     previous = self.previous_of(state, version, before) if wants else None
                     touched.setdefault(group, []).append(Change(version, previous))
                     size += len(version.key) + version.value_size
+                    if previous is not None:
+                        size += len(previous.key) + previous.value_size
         for group, pending in touched.items():
             watchers = [w for w in group.unsynced if not w.stream.blocked and w.next <= high]
             self.send_events(watchers, pending, state.revision)
