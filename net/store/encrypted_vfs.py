@@ -66,7 +66,7 @@ class EncryptedVfs(apsw.VFS):
             return _Database(self, name, path, flags)
         if path and flags[0] & apsw.SQLITE_OPEN_WAL:
             key = self._database(path.removesuffix("-wal")).file_key()
-            return _Wal(self.below, _stored_name(path), flags, Cipher(key, self.keyring.random))
+            return _Wal(self, _stored_name(path), flags, Cipher(key, self.keyring.random))
         flags[1] = flags[0]
         return _InMemory()
 
@@ -76,6 +76,16 @@ class EncryptedVfs(apsw.VFS):
     def xDelete(self, filename: str, syncdir: bool) -> None:
         if not filename.endswith("-journal"):
             super().xDelete(_stored_name(filename), syncdir)
+
+    def descriptor_of(self, path: str) -> int:
+        """Return a descriptor for the syncs of a file, an unused one if there is any."""
+        with self._changing:
+            unused = self._unused.get(path, [])
+            for each in unused:
+                if os.path.samestat(os.fstat(each), os.stat(path)):
+                    unused.remove(each)
+                    return each
+        return os.open(path, os.O_RDONLY)
 
     def opened(self, database: "_Database") -> None:
         """Note a database file, before it takes a lock."""
@@ -107,16 +117,16 @@ class _Shim(apsw.VFSFile):
     """A file whose offsets differ from those of the file below."""
 
     def __init__(
-        self, below: str, name: str | apsw.URIFilename, path: str, flags: list[int]
+        self, vfs: EncryptedVfs, name: str | apsw.URIFilename, path: str, flags: list[int]
     ) -> None:
-        super().__init__(below, name, flags)
+        super().__init__(vfs.below, name, flags)
         self.path = path
         self._descriptor: int | None = None
         self._was_synced = False
-        if below == NATIVE_VFS and not flags[1] & apsw.SQLITE_OPEN_READONLY:
+        if vfs.below == NATIVE_VFS and not flags[1] & apsw.SQLITE_OPEN_READONLY:
             # Now: later the path may name another file.
             with suppress(OSError):  # Too many open files: SQLite's own descriptor serves.
-                self._descriptor = os.open(path, os.O_RDONLY)
+                self._descriptor = vfs.descriptor_of(path)
 
     def xSync(self, flags: int) -> None:
         if self._descriptor is None or not self._was_synced:
@@ -176,7 +186,7 @@ class _Database(_Shim):
     def __init__(
         self, vfs: EncryptedVfs, name: str | apsw.URIFilename, path: str, flags: list[int]
     ) -> None:
-        super().__init__(vfs.below, name, path, flags)
+        super().__init__(vfs, name, path, flags)
         self.key_id: str | None = None
         self._vfs = vfs
         self._is_read_only = bool(flags[1] & apsw.SQLITE_OPEN_READONLY)
@@ -246,8 +256,8 @@ class _Wal(_Shim):
     draw and one write. That of a commit never waits: SQLite may write it again, alone and last.
     """
 
-    def __init__(self, below: str, path: str, flags: list[int], cipher: Cipher) -> None:
-        super().__init__(below, path, path, flags)
+    def __init__(self, vfs: EncryptedVfs, path: str, flags: list[int], cipher: Cipher) -> None:
+        super().__init__(vfs, path, path, flags)
         self._cipher = cipher
         self._header: tuple[int, bytes] | None = None
         """Where the waiting header is stored, and its plain bytes."""

@@ -232,3 +232,16 @@ def test_a_database_syncs_its_own_files_when_others_have_taken_their_names(
             database.checkpoint(truncate=False)
             database.run(f"CREATE TABLE {name}(a)")
     assert synced == {tmp_path / "aside"}
+
+
+def test_connections_beside_an_open_store_leave_no_descriptors_behind(
+    disk: EncryptedDisk, tmp_path: Path
+) -> None:
+    """Each defragmentation opens one, also one that then finds no room."""
+    counts: set[int] = set()
+    with closing(filled(disk, tmp_path)) as store:
+        for _ in range(3):
+            connection.checkpointer(store.path, disk.vfs.name).close()
+            opened = (each.resolve() for each in Path("/proc/self/fd").iterdir())
+            counts.add(sum(each == Path(store.path) for each in opened))
+    assert len(counts) == 1
