@@ -324,6 +324,7 @@ class Node:
         """Begin to lead: every lease gets its full TTL."""
         self.leading_term = given.term
         self.leader = 0
+        self.hand_over.elected(self.now_ms)
         self._timeouts.leader_known()
         self._effects += self.queries.forwarded.lose()
         self.lessor.promote(self.state.leases)
@@ -333,6 +334,7 @@ class Node:
         """Follow another leader, or none."""
         self.leading_term = 0
         if given.leader:
+            self.hand_over.followed(given.leader)
             self._timeouts.leader_known()
         else:
             self._timeouts.leader_lost(self.now_ms)

@@ -5,7 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from core.cluster.hand_over import AVOID_AGAIN_MS_MAX, HandOver
+from core.cluster.hand_over import AVOID_AGAIN_MS_MAX, HAND_OVER_AGAIN_MS, HandOver
+from core.events.inputs import Deposed, Elected, Ticked
+from core.model.settings import NodeConfig
+from core.mvcc.state import State
+from core.node import Node
 
 HOUR_MS = 3_600_000
 
@@ -49,3 +53,27 @@ def test_it_leads_while_no_other_can_and_forgets_old_attempts() -> None:
     able += [2, 3]
     assert [own.transfers(None, each) for each in (1, 1_000, 1_001)] == [[(2,)], [], [(3,)]]
     assert [own.transfers(None, HOUR_MS + each) for each in (0, 1_000)] == [[(2,)], [(3,)]]
+
+
+def elected_after(previous: int, able: list[int], monkeypatch: pytest.MonkeyPatch) -> HandOver:
+    """Return the `HandOver` of a member that avoids leading, and was elected at `HOUR_MS`."""
+    node = Node(State(), NodeConfig(1, 7, 1 << 30, 1 << 20, 1 << 20, 60_000, avoids_leading=True))
+    monkeypatch.setattr(type(node.membership), "voters_in_sync", lambda *_: able)
+    for given in (Ticked(HOUR_MS), Deposed(1, previous), Deposed(2, 0), Elected(2)):
+        node.step(given)
+    return node.hand_over
+
+
+def test_it_does_not_hand_back_to_a_leader_that_may_be_stopping(monkeypatch) -> None:
+    able = [2]
+    own = elected_after(2, able, monkeypatch)
+    assert own.transfers(None, HOUR_MS + 50) == []
+    able.append(3)
+    assert own.transfers(None, HOUR_MS + 5_000) == [(3,)]
+    again = {own.transfers(None, HOUR_MS + each)[0] for each in (6_000, 8_000)}
+    assert again == {(2,), (3,)}
+
+
+def test_it_hands_back_if_no_other_voter_catches_up(monkeypatch) -> None:
+    own = elected_after(2, [2], monkeypatch)
+    assert own.transfers(None, HOUR_MS + HAND_OVER_AGAIN_MS) == [(2,)]
