@@ -66,8 +66,12 @@ class Pin:
         return self._read(self, offset, min(size_bytes, self._size_bytes - offset))
 
     def has_room_for(self, wal_bytes: int, free_bytes: int) -> bool:
-        """Whether the WAL may stay so long. Its checkpoint can need as much room again."""
-        return wal_bytes <= min(max(WAL_BYTES_MIN, self._size_bytes // WAL_SHARE), free_bytes)
+        """Whether the WAL may stay so long.
+
+        Its checkpoint can need as much room again, and must leave room for further writes: a WAL
+        that cannot be moved keeps the disk full.
+        """
+        return wal_bytes <= min(max(WAL_BYTES_MIN, self._size_bytes // WAL_SHARE), free_bytes // 2)
 
     def end(self, state: PinState) -> None:
         """Refuse further reads, and so allow checkpoints. Only the first call has an effect."""

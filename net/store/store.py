@@ -50,7 +50,7 @@ from net.store.errors import (
 )
 from net.store.pinning import Pin, PinState
 from net.store.surface import Surface
-from net.store.wal import Frames, Hold
+from net.store.wal import Frames, Hold, shortened
 from net.store.wal_checksums import first_bad_frame
 
 _PUT_LEASE = "INSERT OR REPLACE INTO lease VALUES(?,?,?)"
@@ -107,6 +107,8 @@ class Store:
         self._pin: Pin | None = None
         self._held_back_bytes = 0
         """How much of the WAL the last checkpoint left there for the pin."""
+        self._wal_limit_bytes = self._told_limit_bytes = -1
+        """What a restart of the WAL leaves of its file, -1 for all; and what SQLite was told."""
         self._checkpointed_ns = perf_counter_ns()
         self.damage: str | None = None
         """The first damage that was found since the opening."""
@@ -327,6 +329,9 @@ class Store:
         """Open the transaction of a batch, unless it is open; return how many rows it has."""
         if self._staged is batch and self._staged_rows:
             return self._staged_rows
+        if (limit_bytes := self._wal_limit_bytes) != self._told_limit_bytes:
+            self._database.pragma("journal_size_limit", limit_bytes)
+            self._told_limit_bytes = limit_bytes
         try:
             self._committed().run("BEGIN IMMEDIATE")
         except apsw.BusyError as error:
@@ -390,6 +395,8 @@ class Store:
         if perf_counter_ns() - self._checkpointed_ns >= FRESH_WAL_NS:
             self._check_wal()
         self._checkpointed_ns = perf_counter_ns()
+        if self._is_real:
+            self._wal_limit_bytes = shortened(self.wal_bytes())
         checkpointer = self._checkpointer(truncate=truncate)
         with nullcontext() if self._hold is None else self._hold.moving(self._frames, truncate):
             frames, moved = checkpointer.checkpoint(truncate=truncate)
@@ -470,7 +477,7 @@ class Store:
         return self._frames.written * connection.PAGE_SIZE
 
     def wal_bytes(self) -> int:
-        """Return the size of the WAL file: it decides when a TRUNCATE is due, which shrinks it."""
+        """Return the size of the WAL file."""
         wal = self._wal
         return self._disk.size_bytes(wal) if self._disk.exists(wal) else 0
 

@@ -9,10 +9,22 @@ no reader, no writer, and no restart of the WAL.
 
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
+from typing import Final
 
 import apsw
 
 from net.store import connection
+
+KEPT_BYTES: Final = 96 << 20
+"""The WAL's file does not shrink below this size. Only a pin or a reader makes it longer."""
+STEP_BYTES: Final = 4 << 20
+"""The commit that shortens the file delays its turn, by about 2 ms for each MiB."""
+
+
+def shortened(file_bytes: int) -> int:
+    """Return the size to which the next restart of the WAL should cut its file."""
+    # SQLite counts plain bytes, and an encrypted file is up to a hundredth longer.
+    return max(KEPT_BYTES, file_bytes - file_bytes // 64 - STEP_BYTES)
 
 
 class Frames:

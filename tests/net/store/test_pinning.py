@@ -5,6 +5,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import closing
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -30,9 +31,9 @@ class Written:
         self._history = History()
         self.write(10)
 
-    def write(self, count: int) -> None:
+    def write(self, count: int, *, value_bytes: int = 10_000) -> None:
         for number in range(count):
-            row = self._history.put(b"%d" % number, value=bytes([number]) * 10_000)
+            row = self._history.put(b"%d" % number, value=bytes([number]) * value_bytes)
             self.store.write(self._history.batch(row))
 
     def pin(self) -> Pin:
@@ -105,6 +106,41 @@ def test_the_store_ends_it_when_the_wal_has_no_more_room(
     assert (pin.state, store.unmoved_bytes()) == (PinState.OUTGROWN, 0)
     with pytest.raises(StoreClosed):
         whole(pin)
+
+
+def test_it_ends_while_the_disk_still_has_room_for_the_checkpoint(
+    written: Written, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    def used_bytes() -> int:
+        return sum(each.stat().st_size for each in tmp_path.iterdir())
+
+    store, pin = written.store, written.pin()
+    disk_bytes = used_bytes() + 3_000_000
+    monkeypatch.setattr(RealDisk, "free_bytes", lambda *_: disk_bytes - used_bytes())
+    while pin.state is PinState.HELD:
+        written.write(1, value_bytes=200_000)
+        store.checkpoint()
+    assert disk_bytes - used_bytes() > 300_000
+
+
+def test_the_file_of_a_long_wal_shrinks_in_steps_afterwards(
+    written: Written, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("net.store.wal.KEPT_BYTES", 300_000)
+    monkeypatch.setattr("net.store.wal.STEP_BYTES", 200_000)
+    store = written.store
+    with closing(written.pin()):
+        written.write(5, value_bytes=200_000)
+    sizes = [store.wal_bytes()]
+    for _ in range(6):
+        store.checkpoint()
+        written.write(1)
+        sizes.append(store.wal_bytes())
+    assert sizes[0] > 1_000_000 > 310_000 > sizes[-1] > 290_000
+    assert all(before - after < 230_000 for before, after in pairwise(sizes))
+    with store.querying() as reader:
+        assert reader.run("PRAGMA integrity_check") == [("ok",)]
+        assert reader.number("SELECT count(*) FROM change") == 21
 
 
 @pytest.mark.parametrize("end", [Store.close, lambda store: store.vacuum_into(2)])
