@@ -3,7 +3,7 @@
 A transfer begins at full speed. The pause between two reads doubles after an interval in which the
 clients' p99 was above its target, if that of the last second was too; after any other it shrinks by
 a quarter. So one slow sync does not count for more than it does in the p99 that clients see. The
-target is twice the p99 from the member's start up to the transfer.
+target is twice the p99 of the last 30 to 60 s before the transfer.
 
 Repair outruns the load: there is no pause while the transfer is less than `LEAD` times as fast as
 the log grows, and never one above `PAUSE_US_MAX`.
@@ -19,6 +19,7 @@ from net.observe.metrics import DISK_US, Metrics
 
 INTERVAL_MS: Final = 100
 RECENT_INTERVALS: Final = 10
+USUAL_MS: Final = 30_000
 TARGET_US_MIN: Final = 32_000
 """A p99 up to this is no reason to wait, however quick the member was before."""
 PAUSE_US_MIN: Final = 1_000
@@ -47,13 +48,31 @@ def served(metrics: Metrics) -> Served:
     return Served(calls, metrics.wal_write_bytes)
 
 
+class Usual:
+    """The latency that the clients of a member have lately had."""
+
+    def __init__(self) -> None:
+        self._earlier = deque([Served([0] * (len(DISK_US) + 1), 0)], maxlen=2)
+        self.observes_at_ms = 0
+        """When `observe` is due."""
+
+    def observe(self, now_ms: int, totals: Served) -> None:
+        """Note the totals; calls from before the last time count no more."""
+        self._earlier.append(totals)
+        self.observes_at_ms = now_ms + USUAL_MS
+
+    def p99_bucket(self, totals: Served) -> int:
+        """Return the bucket of the p99, up to these totals."""
+        return _p99_bucket(self._earlier[0], totals)
+
+
 class Pacer:
     """The pace of one transfer."""
 
-    def __init__(self, now_ms: int, before: Served) -> None:
+    def __init__(self, now_ms: int, before: Served, usual: Usual) -> None:
         self._first = before
         self._recent = deque([before], maxlen=RECENT_INTERVALS + 1)
-        self._target = max(_p99_bucket(before.calls) + 1, bisect_left(DISK_US, TARGET_US_MIN))
+        self._target = max(usual.p99_bucket(before) + 1, bisect_left(DISK_US, TARGET_US_MIN))
         """The highest bucket for the p99; each bucket's bound is twice that of the one before."""
         self._pause_us = 0
         self._sent_bytes = 0
@@ -82,11 +101,11 @@ class Pacer:
         return pause_ms
 
     def _is_slow_since(self, then: Served) -> bool:
-        pairs = zip(self._recent[-1].calls, then.calls, strict=True)
-        return _p99_bucket([count - earlier for count, earlier in pairs]) > self._target
+        return _p99_bucket(then, self._recent[-1]) > self._target
 
 
-def _p99_bucket(calls: Sequence[int]) -> int:
-    """Return the first bucket up to which 99 % of the calls lie; 0 without calls."""
+def _p99_bucket(then: Served, now: Served) -> int:
+    """Return the first bucket up to which 99 % of the calls in between lie; 0 without calls."""
+    calls = [count - earlier for count, earlier in zip(now.calls, then.calls, strict=True)]
     total = sum(calls)
     return next(at for at, count in enumerate(accumulate(calls)) if 100 * count >= 99 * total)

@@ -32,7 +32,7 @@ from net.peers.limits import (
     WRITE_BYTES,
 )
 from net.peers.links import Links
-from net.peers.pacing import Pacer, served
+from net.peers.pacing import Pacer, Usual, served
 from net.peers.packing import Packing
 from net.peers.staging import Loaded, Part, Stager
 from net.peers.stream import (
@@ -164,6 +164,7 @@ class Snapshots:
     _last_pin: Pin | None = field(default=None, init=False)
     """Its end tells whether the next snapshot should be a copy."""
     _sending: dict[int, _Sending] = field(factory=dict[int, _Sending], init=False)
+    _usual: Usual = field(factory=Usual, init=False)
     _receiving: _Receiving | None = field(default=None, init=False)
     _broken: _Receiving | None = field(default=None, init=False)
     """A transfer whose link was lost: an offer of the same snapshot can continue it."""
@@ -176,6 +177,8 @@ class Snapshots:
         Return the time of the next call in ms, None for never.
         """
         self._now_ms = now_ms
+        if now_ms >= self._usual.observes_at_ms:
+            self._usual.observe(now_ms, served(self.driver.metrics))
         due = None
         for peer, sending in list(self._sending.items()) if self._sending else ():
             if sending.has_stalled(now_ms):
@@ -337,7 +340,7 @@ class Snapshots:
         number, now_ms = self._streams | OFFERS_PACKED, self._now_ms
         offer = SnapshotOffer(number, copy.index, copy.term, size_bytes, copy.name)
         kept.readers.add(peer)
-        pacer = Pacer(now_ms, served(self.driver.metrics))
+        pacer = Pacer(now_ms, served(self.driver.metrics), self._usual)
         self._sending[peer] = _Sending(kept, Outgoing(offer), now_ms, now_ms, pacer)
         self.driver.metrics.peer(peer).snapshot_send_inflights += 1
         self.on_sent(peer, copy.index)

@@ -3,7 +3,7 @@
 from bisect import bisect_left
 
 from net.observe.metrics import DISK_US, Metrics
-from net.peers.pacing import INTERVAL_MS, LEAD, Pacer, Served, served
+from net.peers.pacing import INTERVAL_MS, LEAD, Pacer, Served, Usual, served
 
 MIB = 1 << 20
 
@@ -13,7 +13,7 @@ class Transfer:
 
     def __init__(self, before: dict[int, int]) -> None:
         self._calls, self._logged_bytes = [0] * (len(DISK_US) + 1), 0
-        self.pacer = Pacer(0, self._after(before))
+        self.pacer = Pacer(0, self._after(before), Usual())
 
     def _after(self, calls: dict[int, int]) -> Served:
         for took_ms, count in calls.items():

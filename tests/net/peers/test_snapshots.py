@@ -184,7 +184,11 @@ def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
 def test_reads_of_a_snapshot_pause_while_clients_wait_too_long(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch, took_ms: int, pause_ms: int
 ) -> None:
+    monkeypatch.setattr(pacing, "USUAL_MS", 100)
     leader, away = lagging(world)
+    for _ in range(1000):  # A bulk load that is over must not excuse slow answers.
+        leader.driver.metrics.observe_request("Put", 500_000, ok=True)
+    world.run(1_200)
     monkeypatch.setattr(pacing, "INTERVAL_MS", 0)
     monkeypatch.setattr(pacing, "PAUSE_US_MAX", 8_000)
     read_packed = Outgoing.read_packed
