@@ -41,6 +41,7 @@ from net.raft import replicator as raft
 from net.raft.alone import engine_alone
 from net.raft.engine import Make
 from net.store.batch import Batch, ChangeRow, Identity, Meta
+from net.store.chunking import PIECE_ROWS, joined
 from net.store.connection import Database
 from net.store.encrypted_disk import (
     EncryptedDisk,
@@ -511,8 +512,8 @@ def _forget_restore(store: Store) -> None:
 def state_faults(database: Database) -> Iterator[str]:
     """Yield an error if a store's rows do not match the state hash that was written with them."""
     try:
-        rows = database.chunks("SELECT * FROM change ORDER BY number", 4096)
-        state, _ = load(facts_in(database), rows)
+        pieces = database.chunks("SELECT * FROM change ORDER BY number", PIECE_ROWS)
+        state, _ = load(facts_in(database), joined(pieces, CHUNK_ROWS))
         _require_state_hash(read_meta(database), state)
     except BrokenStateError as error:
         yield str(error)
@@ -552,9 +553,10 @@ def _rows(store: Store) -> Generator[list[ChangeRow]]:
     if store.size_bytes() < SCANNED_BYTES_MIN:
         yield from store.rows()
     elif store.is_plain_file:
-        yield from scan(store.path, CHUNK_ROWS)
+        with closing(scan(store.path, PIECE_ROWS)) as pieces:
+            yield from joined(pieces, CHUNK_ROWS)
     else:
-        yield from store.rows(CHUNK_ROWS)
+        yield from joined(store.rows(PIECE_ROWS), CHUNK_ROWS)
 
 
 def _require_state_hash(meta: Meta, state: State) -> None:

@@ -1,5 +1,7 @@
 """Opening a data directory: first start, restart, a lost journal, a newer format."""
 
+import tracemalloc
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -21,10 +23,12 @@ from net.observe.telemetry import SILENT
 from net.store import scan
 from net.store.batch import Identity
 from net.store.errors import StoreError
+from net.store.store import Store
 from server.process import recover
 from server.process.identity import cluster_id
 from server.process.recover import Directory, Opened, RefusedToStartError, open_member
 from sim.environment.manual_loop import ManualLoop
+from tests.support.stores import History, new_store
 
 CONFIG = NodeConfig(
     member_id=0,
@@ -80,6 +84,24 @@ def test_a_large_store_gives_the_same_state_at_a_start_and_as_a_snapshot(
             written.index.history,
         )
     member.close()
+
+
+@pytest.mark.parametrize("is_plain", [True, False])
+def test_a_load_holds_few_long_values_twice(tmp_path: Path, monkeypatch, is_plain: bool) -> None:
+    monkeypatch.setattr(recover, "SCANNED_BYTES_MIN", 0)
+    monkeypatch.setattr(Store, "is_plain_file", is_plain)
+    history, value = History(), bytes(200_000)
+    rows = [history.put(b"/k%d" % n, value=value if n >= 300 else b"v") for n in range(380)]
+    with closing(new_store(str(tmp_path))) as store:
+        store.write(history.batch(*rows))
+        tracemalloc.start()
+        try:
+            state, _ = IncrementalJob(recover.load_received(store)).whole()
+            kept_bytes, peak_bytes = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert state.index.key_count == len(rows)
+    assert peak_bytes - kept_bytes < 40 * len(value)
 
 
 def test_what_was_synced_is_there_after_an_abrupt_end(tmp_path: Path) -> None:
