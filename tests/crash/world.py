@@ -315,8 +315,11 @@ class World:
         else:
             raise Broken("the member never comes to rest")
         driver = member.driver
-        if not driver.flush_now(member.now_ms):
-            raise Broken("the store cannot be written")
+        for _ in range(100):  # Each flush deletes the rows of one compaction.
+            if not driver.flush_now(member.now_ms):
+                raise Broken("the store cannot be written")
+            if not driver.buffer.has_dead_rows:
+                break
         loaded, dead = load(facts_of(driver.store), driver.store.rows())
         told = differences(loaded, driver.node.state)
         if dead or told:
