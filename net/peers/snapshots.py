@@ -361,8 +361,9 @@ class Snapshots:
         match message:
             case End(_, well):
                 self._sent(peer, well=well)
-                kept = sending.kept
-                if kept is self._kept and kept.pin is not None and not kept.readers:
+                # A receiver that refuses the offer may still be writing a part of this snapshot.
+                kept, is_spent = sending.kept, sending.outgoing.is_accepted
+                if is_spent and kept is self._kept and kept.pin is not None and not kept.readers:
                     self._kept = None
                     self._free(kept)  # No receiver has a part of it, and the WAL grows meanwhile.
                 return

@@ -182,6 +182,11 @@ class Outgoing:
         self._is_reading = False
 
     @property
+    def is_accepted(self) -> bool:
+        """Whether the receiver has accepted the offer."""
+        return self._sent is not None
+
+    @property
     def is_sent(self) -> bool:
         """Whether every byte was sent."""
         return self._sent == self.offer.size_bytes

@@ -152,6 +152,26 @@ def test_a_stream_that_breaks_goes_on_where_it_was(world: PeerWorld) -> None:
     world.close()
 
 
+def test_a_stream_goes_on_too_if_its_link_is_back_before_the_receivers_write_has_ended(
+    world: PeerWorld,
+) -> None:
+    leader, away = lagging(world)
+    world.breaks_after = 2_500_000
+    world.begin(away, range(1, 4))
+    back = world.wholes[away]
+    back.holds_jobs = True
+    world.run(2_000)
+    assert leader.driver.metrics.peer(away).snapshot_send_failures > 1
+    world.breaks_after, back.holds_jobs = None, False
+    write(leader, world, 1, first=30)
+    world.run(4_000)
+    told = [json.loads(line) for line in world.nodes[away].lines]
+    begun = [line["from-byte"] for line in told if line["msg"] == "receiving a snapshot"]
+    assert len(begun) > 1
+    assert (begun, len(keys(back))) == (sorted(set(begun)), 31)
+    world.close()
+
+
 def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
     world: PeerWorld,
 ) -> None:
