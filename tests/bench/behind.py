@@ -27,6 +27,7 @@ from tests.bench.servers import Kind, Server, settle_all
 RECEIVED = "etcd_network_snapshot_receive_success"
 LOOK_S = 0.02
 CAUGHT_UP_S = 600.0
+MISSED_WRITES_A_S_MIN = 2_000
 BIG_VALUE = 4096
 LOAD = {"connections": 4, "streams": 4, "value": 512, "keys": 1000, "warmup": 0.0}
 LOADED_PREFIX = "/registry/loaded/"
@@ -74,7 +75,9 @@ class Probe:
 Figures = dict[str, float]
 
 
-def wait_caught_up(leader: Server, behind: Server) -> tuple[float, float]:
+def wait_caught_up(
+    leader: Server, behind: Server, patience_s: float = CAUGHT_UP_S
+) -> tuple[float, float]:
     """Start a member; return the seconds until it has what the leader had at its start.
 
     Also return the milliseconds that it took to answer at most.
@@ -85,9 +88,12 @@ def wait_caught_up(leader: Server, behind: Server) -> tuple[float, float]:
     probe = Probe(behind)
     behind.start()
     began = time.monotonic()
-    while probe.revision() < wanted:
-        if behind.has_ended() or time.monotonic() - began > CAUGHT_UP_S:
-            raise GeneratorFailed(f"{behind.name} does not catch up: see {behind.log}")
+    while (revision := probe.revision()) < wanted:
+        if behind.has_ended() or time.monotonic() - began > patience_s:
+            said = behind.log.read_text(errors="replace")[-3000:]
+            raise GeneratorFailed(
+                f"{behind.name} stays at revision {revision} of {wanted}:\n{said}"
+            )
         time.sleep(LOOK_S)
     taken_s = time.monotonic() - began
     probe.close()
@@ -102,7 +108,7 @@ def catch_up(bench: Bench, kind: Kind, writes: int) -> Figures:
         population = {"prefix": "/registry/missed/", "keys": writes, "value": 512}
         bench.generator.run("preload", **leader.target, **population)
         settle_all(company.running())
-        taken_s, answer_ms = wait_caught_up(leader, behind)
+        taken_s, answer_ms = wait_caught_up(leader, behind, 30 + writes / MISSED_WRITES_A_S_MIN)
         return {
             f"s to catch up, {writes} writes behind": taken_s,
             "CPU s of the one that caught up": behind.cpu_s(),
@@ -153,10 +159,7 @@ def install(bench: Bench, company: Company, mib: int) -> Figures:
         server.join()
         empty.kill()
         empty.stop()
-    # Else a server that takes more puts has a larger store in the next round.
-    header = _ask(leader, "Maintenance/Status", pb.StatusRequest(), pb.StatusResponse).header
-    compaction = pb.CompactionRequest(revision=header.revision, physical=True)
-    _ask(leader, "KV/Compact", compaction, pb.CompactionResponse)
+    # A round's puts add about 3 % to 1 GiB. Compacting them takes etcd over 30 s.
     settle_all(company.running())
     p99_ms = [each["p99_us"] / 1e3 for each in busy]
     return figures | {
