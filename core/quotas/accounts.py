@@ -202,10 +202,13 @@ class Accounts:
         own = self.of_resource(resource)
         heads = (key[:length] for length in self._lengths if length <= len(key))
         above = [self.prefixes[head] for head in heads if head in self.prefixes]
-        guards = [each for each in above if not resource.is_spared_by(each.prefix)]
+        spared = resource.spared_by(key)
+        guards = [each for each in above if len(each.prefix) not in spared]
+        if not spared:
+            guards.insert(0, own)
         place = own, above[0] if above else None, tuple(guards)
         if (cell := self.cells.get(place)) is None:
-            guards = sorted((own, *guards), key=lambda each: -len(each.prefix))
+            guards = sorted(guards, key=lambda each: -len(each.prefix))
             cell = self.cells[place] = Cell((own, *above), tuple(guards))
             for account in cell.accounts:
                 account.cells.append(cell)

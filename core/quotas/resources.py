@@ -46,6 +46,8 @@ _VITAL_DIRECTORIES = frozenset(
 )
 _REGISTRY = b"registry"
 """The usual last segment of an `--etcd-prefix`."""
+_TENANT_AND_NAME = 2
+"""Segments between a root and the objects of a tenant below it, at least."""
 _LABEL_BYTES = b"abcdefghijklmnopqrstuvwxyz0123456789-"
 
 
@@ -63,18 +65,25 @@ class Resource(NamedTuple):
         """Whether a control plane stops without new objects of it."""
         return self.name in _VITAL
 
-    def is_spared_by(self, limited: bytes) -> bool:
-        """Whether a limit on this prefix of its keys admits them all.
+    def spared_by(self, key: bytes) -> range:
+        """Return the lengths of the prefixes of one of its keys whose limits must admit that key.
 
-        Only a limit that names a vital resource itself may refuse it.
+        Only a limit that names a vital resource itself may refuse it. A tenant may have the name
+        of a resource or of an API group: `/tenants/jobs/minions/1` reads as a job in the namespace
+        `minions`, but may be a node. Such a key is spared too, but not by a limit on its root, so
+        that the name of a namespace does not get a tenant past its own limit.
         """
-        if len(limited) >= len(self.prefix):
-            return False
-        # `/tenants/acme.com/leases/` reads as a custom resource, but may be a tenant's leases.
-        may_be_tenant = len(limited) > len(self.root) > 0 and not self.root.endswith(b"/registry/")
-        return self.is_vital or (
-            may_be_tenant and self.prefix.split(b"/")[-2] in _VITAL_DIRECTORIES
-        )
+        directory = key[: key.rfind(b"/") + 1]
+        own = range(len(self.prefix) if self.is_vital else 0)
+        vital_bytes = len(_vital_prefix(directory))
+        if not self.name or directory.count(b"/", len(self.root), vital_bytes) < _TENANT_AND_NAME:
+            return own
+        namespaces_max = int(self.name == "leases" or not self.is_vital)
+        if directory.count(b"/", len(self.prefix)) > namespaces_max:
+            return range(vital_bytes)  # No object of this resource lies so deep.
+        if self.is_vital or self.root.endswith(b"/registry/"):
+            return own
+        return range(len(self.root) + 1, vital_bytes)
 
 
 def resource_of(key: bytes) -> Resource:
@@ -94,6 +103,17 @@ def resource_of(key: bytes) -> Resource:
         if path[at - 1] == _REGISTRY and _is_label(path[at]):
             return _resource(path, at, 1, path[at].decode())
     return Resource(prefix_of(key))
+
+
+def _vital_prefix(directory: bytes) -> bytes:
+    """Return the prefix of the vital resource that has such directories, under any root; or b""."""
+    match directory.rsplit(b"/", 3):
+        case [_, b"leases", namespace, _]:
+            return directory[: -len(namespace) - 1]
+        case [*_, name, _] if name in _VITAL_DIRECTORIES and name != b"leases":
+            return directory
+        case _:
+            return b""
 
 
 def _resource(path: list[bytes], at: int, length: int, name: str) -> Resource:

@@ -111,6 +111,41 @@ def test_a_tenant_with_a_dot_in_its_name_is_not_starved(root) -> None:
     assert verdict(node, Put(below + b"pods/x/2")).text.startswith(f"trine: {root} has reached")
 
 
+@pytest.mark.parametrize("is_own_limit", [True, False])
+@pytest.mark.parametrize(
+    "root", ["/tenants/jobs/", "/tenants/ingress/registry/", "/t/namespaces/", "/t/pods/eu/"]
+)
+def test_a_tenant_with_the_name_of_a_resource_is_not_starved(root, is_own_limit) -> None:
+    node, below = member(**{root if is_own_limit else "": "1"}), root.encode()
+    apply(node, Put(below + b"pods/x/1"))
+    vital = [b"leases/x/1", b"minions/1", b"namespaces/1", b"masterleases/1"]
+    assert [verdict(node, Put(below + each)) for each in vital] == [None] * 4
+    is_limited = is_own_limit or "namespaces" not in root
+    assert (verdict(node, Put(below + b"pods/x/2")) is not None) == is_limited
+
+
+@pytest.mark.parametrize(
+    ("prefix", "key", "is_admitted"),
+    [
+        ("/registry/jobs/", "/registry/jobs/leases/x/", True),
+        ("/t/", "/t/jobs/leases/x/", True),
+        ("/t/leases/", "/t/leases/leases/x/", True),
+        ("/t/jobs/leases/", "/t/jobs/leases/x/", False),
+        ("/t/jobs/minions/", "/t/jobs/minions/", False),
+        ("", "/t/a/configmaps/leases/", False),
+        ("", "/registry/configmaps/minions/", False),
+        ("/t/a/", "/t/a/configmaps/minions/", False),
+        ("/t/a/leases/", "/t/a/leases/minions/", False),
+    ],
+)
+def test_only_a_limit_on_them_refuses_leases_and_no_namespace_escapes_its_tenants_limit(
+    prefix, key, is_admitted
+) -> None:
+    node = member(**{prefix: "1"})
+    apply(node, Put(key.encode() + b"1"))
+    assert (verdict(node, Put(key.encode() + b"2")) is None) == is_admitted
+
+
 @pytest.mark.parametrize(
     ("prefix", "group"),
     [("/registry/a.io/", "/registry/a.io/"), ("/t/", "/t/a.io/"), ("/t/a.io/leases/", "/t/a.io/")],
