@@ -243,6 +243,8 @@ class Http1Connection:
         self._out: deque[memoryview] = deque()
         self._now_ms = now_ms
         self._is_draining = False
+        self._has_ended = False
+        """Whether the client has closed its sending side."""
         self.pending_bytes = 0
         self.closing = False
         self.has_more = False
@@ -274,14 +276,11 @@ class Http1Connection:
         if self.closing:
             return
         self._h11.receive_data(b"")
-        if self._exchange is not None and not self._exchange.half_closed():
-            self.lost()
-        elif self._awaited is None and self._exchange is None:
+        self._has_ended = True
+        if self._awaited is None and self._exchange is None:
             self._end("closed by the client")
         else:
-            self._is_draining = True
-            if (patience_ms := self._patience_ms) is not None:
-                self.next_deadline_ms = self._now_ms + patience_ms
+            self._answer_after_end()
 
     def take(self, limit: int) -> bytes:
         """Return output, at most `limit` bytes and b"" if there is none."""
@@ -330,11 +329,18 @@ class Http1Connection:
         if exchange is not None:
             exchange.lost()
 
+    def _answer_after_end(self) -> None:
+        """Give up the request under way, limit its time, or leave it: its client may be gone."""
+        if self._exchange is not None and not self._exchange.half_closed():
+            self.lost()
+        elif (patience_ms := self._patience_ms) is not None:
+            self.next_deadline_ms = self._now_ms + patience_ms
+
     @property
     def _patience_ms(self) -> int | None:
         """How long a client that sends nothing more waits for its answer; None: without limit."""
-        _, is_ended = self._h11.trailing_data
-        return self._awaited.patience_ms if self._awaited is not None and is_ended else None
+        awaited = self._awaited
+        return awaited.patience_ms if awaited is not None and self._has_ended else None
 
     @property
     def _is_held(self) -> bool:
@@ -368,6 +374,8 @@ class Http1Connection:
                     self._end("closed by the client")
                 case _:  # NEED_DATA, or PAUSED until the next cycle.
                     break
+        if self._has_ended:
+            self._answer_after_end()
         self._is_advancing = False
 
     def _begin(self, request: h11.Request) -> None:
@@ -425,8 +433,8 @@ class Http1Connection:
             return
         self._awaited = None
         self._outside_feed(self._respond, response)
-        self._touched(self)
         self._outside_feed(self._advance)
+        self._touched(self)
 
     def _outside_feed(self, work: Callable[[*Ts], None], *args: *Ts) -> None:
         """Do work for a caller that serves others too: a fault closes this connection alone."""
@@ -462,9 +470,9 @@ class Http1Connection:
 
     def _wrote(self) -> None:
         if not self._is_advancing:
-            self._touched(self)
             if self._exchange is None:
                 self._outside_feed(self._advance)
+            self._touched(self)
 
     def _respond(self, response: Http1Response) -> None:
         request = self._request

@@ -224,6 +224,46 @@ def test_the_end_of_the_client_leaves_the_answer_under_way() -> None:
     assert client.connection.closing
 
 
+def test_requests_behind_a_late_answer_are_answered_too_after_the_end_of_the_client() -> None:
+    pendings = [Http1Pending() for _ in range(3)]
+    connection = Http1Connection(lambda _, answers=iter(pendings): next(answers), NOW_MS)
+    connection.feed(GET * 3, NOW_MS)
+    connection.eof()
+    for pending in pendings:
+        assert not connection.closing
+        pending.answer(Http1Response(200, b"{}", "application/json"))
+    assert (connection.take(1 << 20).count(b"200 OK"), connection.closing) == (3, True)
+
+
+def test_requests_that_begin_after_the_end_of_the_client_are_given_up_like_earlier_ones() -> None:
+    first, costly, told = Http1Pending(), Http1Pending(2_000), Told(is_patient=False)
+    connection = Http1Connection(lambda _, answers=iter((first, costly)): next(answers), NOW_MS)
+    connection.feed(GET * 2, NOW_MS)
+    connection.eof()
+    first.answer(Http1Response(200))
+    connection.tick(NOW_MS + 2_000)
+    assert (costly.is_wanted, connection.closing) == (False, True)
+
+    first, exchanges = Http1Pending(), iter((None, told))
+    connection = Http1Connection(lambda _: first, NOW_MS, open_exchange=lambda _: next(exchanges))
+    connection.feed(GET + PIECES + b"0\r\n\r\n", NOW_MS)
+    connection.eof()
+    first.answer(Http1Response(200))
+    assert (told.events, connection.closing) == (["start", "received", "lost"], True)
+
+
+def test_the_reactor_learns_of_requests_that_are_left_after_a_late_answer() -> None:
+    first, told = Http1Pending(), []
+    connection = Http1Connection(
+        lambda _, answers=iter((first,)): next(answers, None),
+        NOW_MS,
+        touched=lambda each: told.append(each.has_more),
+    )
+    connection.feed(GET * 40, NOW_MS)
+    first.answer(Http1Response(200))
+    assert told[-1:] == [True]
+
+
 @pytest.mark.parametrize(
     ("patience_ms", "has_ended", "waited_ms", "is_wanted"),
     [
