@@ -226,7 +226,8 @@ def test_the_end_of_the_client_leaves_the_answer_under_way() -> None:
 
 def test_requests_behind_a_late_answer_are_answered_too_after_the_end_of_the_client() -> None:
     pendings = [Http1Pending() for _ in range(3)]
-    connection = Http1Connection(lambda _, answers=iter(pendings): next(answers), NOW_MS)
+    answers = iter(pendings)
+    connection = Http1Connection(lambda _: next(answers), NOW_MS)
     connection.feed(GET * 3, NOW_MS)
     connection.eof()
     for pending in pendings:
@@ -237,7 +238,8 @@ def test_requests_behind_a_late_answer_are_answered_too_after_the_end_of_the_cli
 
 def test_requests_that_begin_after_the_end_of_the_client_are_given_up_like_earlier_ones() -> None:
     first, costly, told = Http1Pending(), Http1Pending(2_000), Told(is_patient=False)
-    connection = Http1Connection(lambda _, answers=iter((first, costly)): next(answers), NOW_MS)
+    answers = iter((first, costly))
+    connection = Http1Connection(lambda _: next(answers), NOW_MS)
     connection.feed(GET * 2, NOW_MS)
     connection.eof()
     first.answer(Http1Response(200))
@@ -254,8 +256,9 @@ def test_requests_that_begin_after_the_end_of_the_client_are_given_up_like_earli
 
 def test_the_reactor_learns_of_requests_that_are_left_after_a_late_answer() -> None:
     first, told = Http1Pending(), []
+    answers = iter((first,))
     connection = Http1Connection(
-        lambda _, answers=iter((first,)): next(answers, None),
+        lambda _: next(answers, None),
         NOW_MS,
         touched=lambda each: told.append(each.has_more),
     )
