@@ -1,21 +1,21 @@
-"""The packed form of a snapshot: each chunk is an LZ4 frame with the checksum of its content.
+"""The packed form of a snapshot: a chunk's *frame* is an LZ4 block, then the content's CRC-32.
 
 The SHA-256 of the plain form costs each end 3 s a GiB on a processor without SHA instructions. Here
-the receiver verifies each chunk's xxHash, and the snapshot ends with the SHA-256 of those checksums
+the receiver verifies each chunk's CRC, and the snapshot ends with the SHA-256 of those checksums
 in their order. That still shows a chunk that is damaged, misplaced, or of another snapshot.
 """
 
 import hashlib
 from typing import Any, Final
 
+from core.model.crc32 import crc32_of
 from net.peers import stream
 from net.store.errors import StoreDamaged
 from net.store.seal import TRAILER_SIZE, Sealing
 
 _CHECKSUM_BYTES: Final = 4
-_FLAGS_AT: Final = 4
-_HAS_CHECKSUM: Final = 0b100
-"""In the flags of an LZ4 frame: its last bytes are the checksum of its content."""
+_ACCELERATION: Final = 8
+"""LZ4 then packs text at 300 MiB/s instead of 170, to 56 % of its size instead of 43 %."""
 
 
 class Packing:
@@ -33,11 +33,11 @@ class Packing:
         """Return (plain size, frame) of each chunk of a read that `Outgoing.wanted` asks for."""
         if offset >= self._database_bytes:
             trailer = self._digest()[offset - self._database_bytes :]
-            return [(len(trailer), _packed(trailer))]
+            return [(len(trailer), packed(trailer))]
         pages = memoryview(self._pages.pages(offset, size_bytes))
         frames: list[tuple[int, bytes]] = []
         for at, size in stream.extents(offset, offset + size_bytes):
-            frames.append((size, frame := _packed(pages[at - offset : at - offset + size])))
+            frames.append((size, frame := packed(pages[at - offset : at - offset + size])))
             if (at, size) in self._checksums:
                 self._checksums[at, size] = checksum_of(frame)
         return frames
@@ -49,21 +49,27 @@ class Packing:
         return hashlib.sha256(b"".join(self._checksums.values())).digest()
 
 
+def packed(content: bytes | memoryview) -> bytes:
+    """Return the frame of a chunk."""
+    block: bytes = _lz4().compress(
+        content, mode="fast", acceleration=_ACCELERATION, store_size=False
+    )
+    return block + _checksum(content)
+
+
 def unpacked(chunk: stream.PackedChunk) -> bytes:
     """Return a chunk's content, never more than it states. Raises StoreDamaged."""
-    frame = _lz4()
-    data, size_bytes = chunk.frame, chunk.size_bytes
+    lz4, size_bytes = _lz4(), chunk.size_bytes
     damaged = f"damaged during transfer: the chunk at byte {chunk.offset}"
-    if len(data) <= _FLAGS_AT or not data[_FLAGS_AT] & _HAS_CHECKSUM:
-        raise StoreDamaged(f"{damaged} has no checksum")
     try:
-        context = frame.create_decompression_context()
-        found: tuple[bytes, int, bool] = frame.decompress_chunk(context, data, size_bytes)
-    except RuntimeError as error:
+        block = memoryview(chunk.frame)[:-_CHECKSUM_BYTES]
+        content: bytes = lz4.decompress(block, uncompressed_size=size_bytes)
+    except lz4.LZ4BlockError as error:
         raise StoreDamaged(f"{damaged}: {error}") from error
-    content, read_bytes, is_whole = found
-    if not is_whole or (len(content), read_bytes) != (size_bytes, len(data)):
+    if len(content) != size_bytes:
         raise StoreDamaged(f"{damaged} does not have the {size_bytes} bytes that it states")
+    if _checksum(content) != checksum_of(chunk.frame):
+        raise StoreDamaged(f"{damaged} fails its checksum")
     return content
 
 
@@ -72,16 +78,12 @@ def checksum_of(frame: bytes) -> bytes:
     return frame[-_CHECKSUM_BYTES:]
 
 
-def _packed(data: bytes | memoryview) -> bytes:
-    frame = _lz4()
-    packed: bytes = frame.compress(
-        data, content_checksum=True, block_size=frame.BLOCKSIZE_MAX256KB, block_linked=False
-    )
-    return packed
+def _checksum(content: bytes | memoryview) -> bytes:
+    return crc32_of(content, 0).to_bytes(_CHECKSUM_BYTES, "big")
 
 
 def _lz4() -> Any:
     """Return the library, which has no types. Most members never need to load it."""
-    from lz4 import frame
+    from lz4 import block
 
-    return frame
+    return block

@@ -5,12 +5,11 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from lz4 import frame
 
 from net.disk import RealDisk
 from net.peers.frames import FrameError
 from net.peers.limits import CHUNK_BYTES
-from net.peers.packing import Packing, unpacked
+from net.peers.packing import Packing, packed, unpacked
 from net.peers.staging import Part
 from net.peers.stream import Chunk, Incoming, Outgoing, PackedChunk, SnapshotOffer, decode, encode
 from net.store.errors import StoreDamaged, StoreError
@@ -63,7 +62,7 @@ def test_chunks_that_changed_places_are_refused(tmp_path: Path) -> None:
 
 def test_no_flipped_bit_or_cut_changes_the_content_unnoticed() -> None:
     content = Random(1).randbytes(100) + bytes(400)
-    good = frame.compress(content, content_checksum=True)
+    good = packed(content)
     for at in range(len(good)):
         flips = [good[:at] + bytes([good[at] ^ 1 << bit]) + good[at + 1 :] for bit in range(8)]
         for each in flips:
@@ -86,7 +85,7 @@ def test_no_flipped_bit_or_cut_changes_the_content_unnoticed() -> None:
 def test_a_frame_that_is_not_what_its_chunk_states_is_refused(
     size_bytes: int, has_checksum: bool, after: bytes
 ) -> None:
-    data = frame.compress(bytes(size_bytes), content_checksum=has_checksum) + after
+    data = packed(bytes(size_bytes))[: None if has_checksum else -4] + after
     with pytest.raises(StoreDamaged, match="the chunk at byte 7"):
         unpacked(PackedChunk(1, 7, 500, data))
 

@@ -211,13 +211,13 @@ def test_reads_of_a_snapshot_pause_while_clients_wait_too_long(
     world.run(1_200)
     monkeypatch.setattr(pacing, "INTERVAL_MS", 0)
     monkeypatch.setattr(pacing, "PAUSE_US_MAX", 8_000)
-    read_packed = Outgoing.read_packed
+    wanted = Outgoing.wanted
 
-    def beside_a_client(outgoing: Outgoing, frames: list[tuple[int, bytes]]) -> list[PackedChunk]:
+    def beside_a_client(outgoing: Outgoing) -> tuple[int, int] | None:
         leader.driver.metrics.observe_request("Put", took_ms * 1000, ok=True)
-        return read_packed(outgoing, frames)
+        return wanted(outgoing)
 
-    monkeypatch.setattr(Outgoing, "read_packed", beside_a_client)
+    monkeypatch.setattr(Outgoing, "wanted", beside_a_client)
     world.begin(away, range(1, 4))
     read_at: list[int] = []
     while away not in world.wholes or not keys(world.wholes[away]):
