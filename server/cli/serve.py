@@ -36,6 +36,7 @@ from server.configuration.preflight import address_of, is_begun, preflight
 from server.configuration.settings import ALL_FLAGS, ALL_SECTIONS, Settings, gather
 from server.configuration.storage_directory import adopt
 from server.configuration.text_file import read_text
+from server.process.arenas import share_heap
 from server.process.importing import importing
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
@@ -99,6 +100,7 @@ def serve(arguments: dict[str, Setting], *, is_dry: bool = False) -> None:
 
     With --dry-run, only check whether the data directory of a stopped etcd can be taken over.
     """
+    share_heap()
     read = partial(gather, arguments, dict(os.environ), read_text)
     try:
         settings = read()

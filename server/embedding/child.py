@@ -24,6 +24,7 @@ from server.configuration.config import ConfigError
 from server.configuration.logs import open_log
 from server.embedding.configuration import settings_of
 from server.guards import refusal
+from server.process.arenas import share_heap
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
 
@@ -61,6 +62,7 @@ def main(parent: socket.socket) -> int:
     parent.set_inheritable(False)
     with parent.makefile("rb") as lines:
         flags: list[str] = json.loads(lines.readline())
+    share_heap()
     Thread(target=_stop_at_end, args=(parent,), daemon=True).start()
     try:
         if (sentence := refusal()) is not None:
