@@ -8,6 +8,7 @@ from net.backup.facts import facts_in
 from net.disk import Disk
 from net.store import connection, meta, moved, schema
 from net.store.batch import ChangeRow, Note
+from net.store.column_types import mistyped
 from net.store.errors import StoreError
 from net.store.foreign import columns_of, foreign_errors
 
@@ -38,6 +39,8 @@ class TrineFile:
                 for table in schema.TABLES:
                     if not columns_of(self._database, table):
                         raise StoreError(f"{path} is damaged: it has no table {table}")
+                for fault in mistyped(self._database.run):
+                    raise StoreError(f"{path} is damaged: {fault}")
                 known = meta.read(self._database)
         except BaseException:
             self._database.close()

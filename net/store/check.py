@@ -18,6 +18,7 @@ import apsw
 
 from net.disk import Disk, RealDisk
 from net.store import connection, content, files, moved, pages
+from net.store.column_types import mistyped
 from net.store.connection import Database
 from net.store.content import Finding, Progress, StateFaults, content_findings, limited
 from net.store.encrypted_disk import vfs_for
@@ -67,7 +68,8 @@ def check(
             )
         findings.extend(content_findings(database, report, state))
         faults = members or _nothing_wrong
-        findings.extend(limited("members", iter(faults(content.members(database.run)))))
+        if not any(mistyped(database.run, ("member",))):
+            findings.extend(limited("members", iter(faults(content.members(database.run)))))
     except (apsw.Error, StoreError) as error:
         findings.append(Finding("file", f"{path} cannot be read to its end: {error}"))
     finally:

@@ -1,6 +1,7 @@
 """Checks whether the rows of a store agree with each other.
 
 structure  SQLite's own check
+types      every value has the type of its column; else no row is read
 facts      the table meta is complete and its numbers agree with each other
 changes    change numbers, revisions and versions are consecutive; see _Reading
 leases     every lease that a live key carries exists
@@ -14,6 +15,7 @@ import attrs
 
 from net.store import meta, schema
 from net.store.batch import AuthRow, ChangeRow, Meta, unsigned
+from net.store.column_types import mistyped
 from net.store.connection import Database
 
 Progress: TypeAlias = Callable[[str, int, int], None]
@@ -49,6 +51,9 @@ def content_findings(
     said = [str(row[0]) for row in database.run(f"PRAGMA integrity_check({_EACH_MAX})")]
     yield from (Finding("structure", what) for what in said if what != "ok")
     report("structure", 1, 1)
+    if wrong := list(mistyped(database.run)):
+        yield from (Finding("types", what) for what in wrong)
+        return
     facts = meta.read(database)
     # The core has -1 until the first compaction.
     facts = attrs.evolve(facts, compact_revision=max(facts.compact_revision, 0))

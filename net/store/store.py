@@ -23,7 +23,7 @@ are consecutive).
 import os.path
 import threading
 from collections import deque
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from time import perf_counter_ns
 from typing import Any, Self
@@ -33,7 +33,18 @@ import attrs
 
 from core.model.incremental import IncrementalJob, Steps
 from net.disk import Disk, DiskFull
-from net.store import change_rows, connection, content, files, meta, moved, pinning, schema, seal
+from net.store import (
+    change_rows,
+    column_types,
+    connection,
+    content,
+    files,
+    meta,
+    moved,
+    pinning,
+    schema,
+    seal,
+)
 from net.store.batch import AuthRow, Batch, ChangeRow, Identity, Meta, signed
 from net.store.connection import Database
 from net.store.content import StateFaults
@@ -279,6 +290,10 @@ class Store:
     def auth(self) -> list[AuthRow]:
         """Return the rows of users and roles."""
         return content.auth(self._all)
+
+    def mistyped(self, tables: Iterable[str]) -> str:
+        """Return a sentence about a value in these tables that has a wrong type; "" for none."""
+        return next(column_types.mistyped(self._all, tables), "")
 
     def write(self, batch: Batch) -> None:
         """Commit one batch, with its applied index, together or not at all.

@@ -12,7 +12,7 @@ INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied ind
 
 import gc
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 
 from attrs import evolve, field, frozen
@@ -42,6 +42,7 @@ from net.raft.alone import engine_alone
 from net.raft.engine import Make
 from net.store.batch import Batch, ChangeRow, Identity, Meta
 from net.store.chunking import PIECE_ROWS, joined
+from net.store.column_types import ERRORS_OF_WRONG_TYPES, SMALL_TABLES
 from net.store.connection import Database
 from net.store.encrypted_disk import (
     EncryptedDisk,
@@ -522,9 +523,9 @@ def state_faults(database: Database) -> Iterator[str]:
 def load_received(store: Store) -> Steps[tuple[State, list[int]]]:
     """Read a store that another member sent. Raises StoreError if it is inconsistent."""
     try:
-        with closing(_rows(store)) as chunks:
+        with _types_checked(store), closing(_rows(store)) as chunks:
             state, dead = yield from loading(facts_of(store), chunks)
-        _require_state_hash(store.meta, state)
+            _require_state_hash(store.meta, state)
     except BrokenStateError as error:
         raise StoreError(f"{store.path} is inconsistent: {error}") from error
     return state, dead
@@ -542,10 +543,26 @@ def _load(store: Store) -> tuple[State, list[int]]:
 
 
 def _read(store: Store) -> tuple[State, list[int]]:
-    with closing(_rows(store)) as chunks:
+    with _types_checked(store), closing(_rows(store)) as chunks:
         state, dead = load(facts_of(store), chunks)
-    _require_state_hash(store.meta, state)
+        _require_state_hash(store.meta, state)
     return state, dead
+
+
+@contextmanager
+def _types_checked(store: Store) -> Generator[None]:
+    """Raise BrokenStateError for a value of a wrong type.
+
+    The changes are searched only after their load has failed: a second pass would slow each start.
+    """
+    if fault := store.mistyped(SMALL_TABLES):
+        raise BrokenStateError(fault)
+    try:
+        yield
+    except (BrokenStateError, *ERRORS_OF_WRONG_TYPES) as error:
+        if fault := store.mistyped(("change",)):
+            raise BrokenStateError(fault) from error
+        raise
 
 
 def _rows(store: Store) -> Generator[list[ChangeRow]]:
@@ -560,6 +577,9 @@ def _rows(store: Store) -> Generator[list[ChangeRow]]:
 
 
 def _require_state_hash(meta: Meta, state: State) -> None:
+    # The hash leaves these out, and a load only stores them.
+    if not set(map(type, state.subs.values())) <= {int}:
+        raise BrokenStateError("a change has no number within its revision")
     wanted = meta.notes.get(STATE_NOTE)
     if wanted and wanted != f"{state.state_hash():016x}":
         raise BrokenStateError("its rows do not match the stored state hash")
