@@ -79,6 +79,11 @@ LOAD_BYTES_PER_MS: Final = 4_000
 the usual one."""
 NO_ROOM_AGAIN_MS: Final = 30_000
 """Delay before the store is copied again, after a copy has filled the disk."""
+DISCARD_PAUSE_MS_MIN: Final = 2_000
+DISCARD_PAUSE_MS_MAX: Final = 30_000
+"""Longest time for which a member that discards each snapshot refuses the next."""
+FULL_DISK_MS: Final = 600_000
+"""How long after a snapshot has filled its disk a member refuses those above its free space."""
 STRANGER_LOG_MS: Final = 5_000
 """Refused connections are logged once in this interval, with their count: any peer causes them."""
 LOST_QUORUM_LOG_MS: Final = 30_000

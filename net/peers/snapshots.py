@@ -22,6 +22,7 @@ from net.event_loop.driver import Driver
 from net.event_loop.driver_io import DriverInput, Job, SnapshotArrived, SnapshotGone
 from net.observe.telemetry import Logger
 from net.peers import stream
+from net.peers.discards import Discards
 from net.peers.hello import SNAPSHOT
 from net.peers.limits import (
     BACKUP_KEPT_MS,
@@ -168,6 +169,7 @@ class Snapshots:
     _receiving: _Receiving | None = field(default=None, init=False)
     _broken: _Receiving | None = field(default=None, init=False)
     """A transfer whose link was lost: an offer of the same snapshot can continue it."""
+    _discards: Discards = field(factory=Discards, init=False)
 
     # For the port.
 
@@ -428,6 +430,8 @@ class Snapshots:
         counts.snapshot_send_failures += not well
         if well:
             counts.snapshot_send_us.observe((self._now_ms - sending.began_ms) * 1000)
+        if sending.outgoing.is_accepted:  # Else offers that are refused would keep it for ever.
+            sending.kept.idle_ms = self._now_ms
         self._release(peer, sending.kept)
         self.give(SnapshotGone(peer, well))
         self.log.info(
@@ -440,7 +444,6 @@ class Snapshots:
 
     def _release(self, peer: int, kept: Kept) -> None:
         kept.readers.discard(peer)
-        kept.idle_ms = self._now_ms
         if not kept.readers and kept is not self._kept:
             self._free(kept)
 
@@ -461,7 +464,8 @@ class Snapshots:
     # Receiving.
 
     def _offered(self, peer: int, offer: SnapshotOffer) -> None:
-        if self.maintenance.is_defragmenting or self.maintenance.is_receiving:
+        is_busy = self.maintenance.is_defragmenting or self.maintenance.is_receiving
+        if is_busy or self._discards.is_paused(self._now_ms) or self._lacks_room_for(offer):
             self._say(peer, End(offer.stream, False))
             return
         self.maintenance.is_receiving = True
@@ -491,6 +495,24 @@ class Snapshots:
         )
         if self._receiving.incoming.is_whole:
             self._stage(self._receiving)
+
+    def _lacks_room_for(self, offer: SnapshotOffer) -> bool:
+        """Whether a snapshot would fill the disk, as the last one did; logs if so."""
+        if not self._discards.requires_room(self._now_ms):
+            return False
+        free_bytes = self.stager.disk.free_bytes(self.stager.directory)
+        if self._broken is not None:
+            free_bytes += self._broken.incoming.written  # It is continued, or deleted.
+        if free_bytes < offer.size_bytes:
+            self.log.warn_every(
+                NO_ROOM_AGAIN_MS,
+                "this member lags, and its disk has no room for a snapshot beside its old data: "
+                "free space here, and it catches up by itself",
+                directory=self.stager.directory,
+                needed_bytes=offer.size_bytes,
+                free_bytes=free_bytes,
+            )
+        return free_bytes < offer.size_bytes
 
     def _take(self, peer: int, message: Chunk | PackedChunk | Stop) -> None:
         receiving = self._receiving
@@ -522,7 +544,7 @@ class Snapshots:
         def written(result: object) -> None:
             receiving.is_writing = False
             if isinstance(result, DiskFull):
-                self._refuse(receiving, "the disk is full")
+                self._refuse(receiving, "the disk is full", is_disk_full=True)
                 return
             if isinstance(result, StoreDamaged):
                 self._refuse(receiving, str(result))
@@ -554,7 +576,8 @@ class Snapshots:
         if well:
             counts.snapshot_receive_us.observe((self._now_ms - receiving.began_ms) * 1000)
 
-    def _refuse(self, receiving: _Receiving, reason: str) -> None:
+    def _refuse(self, receiving: _Receiving, reason: str, *, is_disk_full: bool = False) -> None:
+        self._discards.add(self._now_ms, is_disk_full=is_disk_full)
         self._received(receiving, well=False)
         self.maintenance.is_receiving = False
         self.jobs.append((Job("free", receiving.part.discard), _nothing))
@@ -572,6 +595,7 @@ class Snapshots:
             if not isinstance(result, Loaded):
                 self._refuse(receiving, str(result))
                 return
+            self._discards = Discards()
             self._received(receiving, well=True)
             if receiving.peer:
                 self._say(peer, End(offer.stream, True))

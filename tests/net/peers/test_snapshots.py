@@ -315,6 +315,33 @@ def test_a_disk_without_room_keeps_nothing_of_a_snapshot_and_gets_it_later(
     world.close()
 
 
+@pytest.mark.parametrize(
+    ("free_bytes", "attempts", "waited_ms"),
+    [(1 << 20, 1, 3_000), (1 << 40, 7, 33_000)],
+    ids=["no space", "a quota"],
+)
+def test_a_receiver_without_room_does_not_keep_filling_its_disk_nor_the_store_pinned(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch, free_bytes, attempts, waited_ms
+) -> None:
+    leader, away = lagging(world)
+
+    def overflow(part: Part, _: object) -> None:
+        raise DiskFull(part.path)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(SmallDisk, "free_bytes", lambda *_: free_bytes)
+        patch.setattr(Part, "take", overflow)
+        world.begin(away, range(1, 4))
+        world.run(BACKUP_KEPT_MS + 15_000, step_ms=250)
+    told = "".join(world.nodes[away].lines)
+    assert told.count("receiving a snapshot") == attempts
+    assert told.count("no room for a snapshot") == (3 if attempts == 1 else 0)
+    assert leader.jobs_done["pin"] > 2, "offers that are refused keep the pin"
+    world.run(waited_ms, step_ms=250)
+    assert len(keys(world.wholes[away])) == 30
+    world.close()
+
+
 @pytest.mark.usefixtures("copying")
 @pytest.mark.parametrize("free_bytes", [1 << 20, 1 << 40], ids=["no space", "a quota"])
 def test_a_leader_without_pin_and_room_for_a_copy_says_so_and_does_not_keep_filling_its_disk(
