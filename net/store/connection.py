@@ -180,6 +180,17 @@ class Database:
         frames: tuple[int, int] = self._raw.wal_checkpoint(mode=mode)
         return frames
 
+    def moved_frames(self) -> int | None:
+        """Return how many frames of the WAL are in the database file, without moving any.
+
+        None while a query of this connection is unfinished, or another program recovers the WAL.
+        """
+        try:
+            frames: tuple[int, int] = self._raw.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_NOOP)
+        except (apsw.LockedError, apsw.BusyError):
+            return None
+        return frames[1]
+
     def flush_cache(self) -> None:
         """Write the pages that the open transaction has changed, so that its commit is short."""
         self._raw.cache_flush()

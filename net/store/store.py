@@ -315,6 +315,7 @@ class Store:
                 database.run("COMMIT")
             finally:
                 self._roll_back()
+            self._frames.correct(database.moved_frames)
         self._staged = None
         self._meta = after
         self.commits_us.append((perf_counter_ns() - began_ns) // 1000)

@@ -7,7 +7,8 @@ no program can move newer frames, and none at all if that checkpoint moved every
 no reader, no writer, and no restart of the WAL.
 """
 
-from collections.abc import Generator
+import threading
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from typing import Final
 
@@ -27,6 +28,11 @@ def shortened(file_bytes: int) -> int:
     return max(KEPT_BYTES, file_bytes - file_bytes // 64 - STEP_BYTES)
 
 
+def is_long(file_bytes: int) -> bool:
+    """Whether the WAL's file is more than one step longer than it should be."""
+    return shortened(file_bytes) > KEPT_BYTES
+
+
 class Frames:
     """The frames that are not in the database file yet.
 
@@ -34,11 +40,13 @@ class Frames:
     checkpoint by one flush.
     """
 
-    __slots__ = ("_moved", "_written")
+    __slots__ = ("_moved", "_recording", "_written")
 
     def __init__(self) -> None:
         self._written = 0
         self._moved = 0
+        self._recording = threading.Lock()
+        """So that what `correct` has read cannot replace the newer result of a checkpoint."""
 
     def committed(self, frames: int) -> None:
         """Record the frames in the WAL after a commit.
@@ -49,11 +57,21 @@ class Frames:
         if frames < before:
             self._moved = 0
 
+    def correct(self, moved_frames: Callable[[], int | None]) -> None:
+        """After a commit, take the number of moved frames from SQLite, if it tells.
+
+        `committed` cannot see a restart by a commit that is as long as the whole WAL before it.
+        """
+        with self._recording:
+            if (moved := moved_frames()) is not None:
+                self._moved = moved
+
     def checkpointed(self, frames: int, moved: int) -> None:
         """Record how many frames a checkpoint found and moved."""
-        if frames == moved == 0:
-            self._written = 0
-        self._moved = moved
+        with self._recording:
+            if frames == moved == 0:
+                self._written = 0
+            self._moved = moved
 
     @property
     def written(self) -> int:

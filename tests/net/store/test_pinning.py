@@ -192,3 +192,22 @@ def test_another_program_cannot_checkpoint_into_the_pinned_file(tmp_path: Path) 
         moving = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute(sys.argv[2])"
         elsewhere(moving, store.path, "PRAGMA wal_checkpoint")
         assert whole(pin) == before
+
+
+def test_a_commit_that_restarts_the_wal_counts_whole_however_long_it_is(written: Written) -> None:
+    store = written.store
+    store.checkpoint()
+    before_bytes = store.wal_used_bytes()
+    written.write(1, value_bytes=2 * before_bytes)
+    assert 3 * before_bytes > store.wal_used_bytes() > before_bytes
+    assert store.unmoved_bytes() == store.wal_used_bytes()
+
+
+def test_a_commit_that_a_reader_keeps_from_restarting_the_wal_counts_alone(
+    written: Written,
+) -> None:
+    store = written.store
+    with closing(written.pin()):
+        before_bytes = store.wal_used_bytes()
+        written.write(1)
+        assert store.unmoved_bytes() == store.wal_used_bytes() - before_bytes > 0
