@@ -23,6 +23,11 @@ class Checkpoints:
         self.is_emptying = False
         """Whether store writes must wait until the checkpoint has ended."""
 
+    @property
+    def is_under_way(self) -> bool:
+        """Whether a checkpoint is running."""
+        return self._is_under_way
+
     def is_due_for_log(self, logged_bytes: int) -> bool:
         """Record the bytes written to the journal so far; return whether a checkpoint is due."""
         self._logged_bytes = logged_bytes
@@ -38,9 +43,13 @@ class Checkpoints:
         next write. Truncating the WAL here instead blocked a turn for 30 ms of CPU and 130 ms of
         I/O.
         """
-        if self._is_under_way:
-            return None
         if store.unmoved_bytes() <= self._pace.checkpoint_bytes and not self._is_log_long():
+            return None
+        return self.begin_now(store)
+
+    def begin_now(self, store: Store) -> Job | None:
+        """Return a checkpoint to run however short the WAL is; None if one is running."""
+        if self._is_under_way:
             return None
         self._is_under_way, self._began_at_bytes = True, self._logged_bytes
         self.is_emptying = store.wal_used_bytes() > self._pace.truncate_bytes

@@ -407,6 +407,8 @@ class Driver:
             self._judge_disk_delay(now_ms)
         if self._flushes.checkpoints.is_due_for_log(self.metrics.wal_write_bytes):
             self.buffer.hurry(now_ms)
+        if job := self._flushes.shorten_wal(self.store, now_ms):
+            self._io.jobs.append(job)
         if self._staged_snapshots.wanted is not None:
             self._install(self._staged_snapshots.wanted)
         if self.space.is_full:

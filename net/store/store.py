@@ -61,7 +61,7 @@ from net.store.errors import (
 )
 from net.store.pinning import Pin, PinState
 from net.store.surface import Surface
-from net.store.wal import Frames, Hold, shortened
+from net.store.wal import Frames, Hold, is_long, shortened
 from net.store.wal_checksums import first_bad_frame
 
 _PUT_LEASE = "INSERT OR REPLACE INTO lease VALUES(?,?,?)"
@@ -341,10 +341,31 @@ class Store:
         self._staged, self._staged_rows = batch, done + count
         return True
 
+    def restart_wal(self) -> None:
+        """If all of the WAL is moved, restart it by a commit without changes: that cuts its file.
+
+        Raises as `write`.
+        """
+        if self._frames.unmoved or self._staged_rows:
+            return
+        database = self._database
+        with self._using():
+            self._begin_anew()
+            try:
+                database.pragma("user_version", schema.schema_version(database))
+                database.run("COMMIT")
+            finally:
+                self._roll_back()
+            self._frames.correct(database.moved_frames)
+
     def _begin(self, batch: Batch) -> int:
         """Open the transaction of a batch, unless it is open; return how many rows it has."""
         if self._staged is batch and self._staged_rows:
             return self._staged_rows
+        self._begin_anew()
+        return 0
+
+    def _begin_anew(self) -> None:
         if (limit_bytes := self._wal_limit_bytes) != self._told_limit_bytes:
             self._database.pragma("journal_size_limit", limit_bytes)
             self._told_limit_bytes = limit_bytes
@@ -352,7 +373,6 @@ class Store:
             self._committed().run("BEGIN IMMEDIATE")
         except apsw.BusyError as error:
             raise StoreHeld(f"another process is writing to {self.path}") from error
-        return 0
 
     def _committed(self) -> Database:
         """Return the writing connection, without staged rows."""
@@ -484,9 +504,16 @@ class Store:
 
     def unmoved_bytes(self) -> int:
         """Return the size of the WAL to checkpoint: it decides when a PASSIVE one is due."""
+        return self._frames.unmoved * connection.PAGE_SIZE - self._is_pinned * self._held_back_bytes
+
+    def has_long_wal(self) -> bool:
+        """Return whether a pin that has ended, or a reader, has left the WAL's file too long."""
+        return self._is_real and not self._is_pinned and is_long(self.wal_bytes())
+
+    @property
+    def _is_pinned(self) -> bool:
         pin = self._pin
-        is_pinned = pin is not None and pin.state is PinState.HELD
-        return self._frames.unmoved * connection.PAGE_SIZE - is_pinned * self._held_back_bytes
+        return pin is not None and pin.state is PinState.HELD
 
     def wal_used_bytes(self) -> int:
         """Return the size of the commits in the WAL; it starts again once all are checkpointed."""

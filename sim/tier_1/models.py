@@ -361,6 +361,10 @@ class StoreModel:
         """Return the approximate size of a snapshot."""
         return self.durable.size_bytes
 
+    def has_long_wal(self) -> bool:
+        """Return False: the model's WAL has no file."""
+        return False
+
     def unmoved_bytes(self) -> int:
         """Return the number of packs that are not durable yet.
 

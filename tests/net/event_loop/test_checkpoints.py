@@ -1,5 +1,7 @@
 """The log is cut by its own size, also when its entries change nothing."""
 
+from contextlib import closing
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -7,6 +9,7 @@ import pytest
 from core.model.answers import PutAnswer
 from core.model.errors import NO_SPACE
 from core.model.operations import AlarmSet, Command, DeleteRange, LeaseGrant, Put, Txn
+from net.event_loop.driver_io import JobDone
 from net.event_loop.store_buffer import Pace
 from tests.support.driver_world import DriverWorld
 
@@ -24,6 +27,35 @@ def test_entries_that_change_nothing_are_dropped(tmp_path: Path, command: Comman
         world.do(command)
     journal = world.driver.journal
     assert journal.last_index - 12 < journal.first_index <= world.driver.store.applied[0] + 1
+    world.close()
+
+
+def test_an_idle_member_shrinks_its_wal_in_steps_once_a_pin_has_ended(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("net.store.wal.KEPT_BYTES", 300_000)
+    monkeypatch.setattr("net.store.wal.STEP_BYTES", 100_000)
+    world = DriverWorld(tmp_path).lead()
+    store = world.driver.store
+
+    def after_a_second() -> int:
+        for job in world.turn(after_ms=1_000).jobs:
+            world.turn(JobDone(job.kind, job.run()))
+        return store.wal_bytes()
+
+    pin = store.pin()
+    assert pin is not None
+    with closing(pin):
+        for _ in range(40):
+            world.do(Put(b"k", LONG))
+        world.driver.flush_now(0)
+        assert after_a_second() == after_a_second() > 900_000
+    before = store.meta, list(store.rows())
+    sizes = [after_a_second() for _ in range(12)]
+    assert 300_000 < sizes[-1] < 410_000
+    assert all(0 <= earlier - later < 120_000 for earlier, later in pairwise(sizes))
+    assert world.turn(after_ms=1_000).jobs == []
+    assert (store.meta, list(store.rows())) == before
     world.close()
 
 

@@ -143,6 +143,22 @@ def test_the_file_of_a_long_wal_shrinks_in_steps_afterwards(
         assert reader.number("SELECT count(*) FROM change") == 21
 
 
+def test_a_restart_cuts_the_file_only_of_a_wal_that_is_moved(
+    written: Written, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("net.store.wal.KEPT_BYTES", 100_000)
+    store = written.store
+    before_bytes = store.wal_bytes()
+    store.restart_wal()
+    assert store.wal_bytes() == before_bytes > 300_000
+    store.checkpoint()
+    store.restart_wal()
+    assert store.wal_bytes() < 110_000
+    with store.querying() as reader:
+        assert reader.run("PRAGMA integrity_check") == [("ok",)]
+        assert reader.number("SELECT count(*) FROM change") == 10
+
+
 @pytest.mark.parametrize("end", [Store.close, lambda store: store.vacuum_into(2)])
 def test_it_ends_when_the_store_is_replaced(written: Written, end) -> None:
     pin = written.pin()
