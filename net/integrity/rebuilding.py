@@ -17,10 +17,11 @@ from net.backup.facts import facts_in
 from net.disk import Disk, drop_cached
 from net.store import connection, files, meta, seal
 from net.store.batch import Batch, ChangeRow, Meta
+from net.store.batch_rows import write_rows
 from net.store.connection import Database
 from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreError, disk_errors
-from net.store.store import Copy, write_rows
+from net.store.store import Copy
 
 _BAD_MEMORY = "the data in memory does not match its hash: check the machine's memory"
 

@@ -45,7 +45,8 @@ from net.store import (
     schema,
     seal,
 )
-from net.store.batch import AuthRow, Batch, ChangeRow, Identity, Meta, signed
+from net.store.batch import AuthRow, Batch, ChangeRow, Identity, Meta
+from net.store.batch_rows import write_rows
 from net.store.connection import Database
 from net.store.content import StateFaults
 from net.store.encrypted_disk import plain_of
@@ -64,8 +65,6 @@ from net.store.surface import Surface
 from net.store.wal import Frames, Hold, is_long, shortened
 from net.store.wal_checksums import first_bad_frame
 
-_PUT_LEASE = "INSERT OR REPLACE INTO lease VALUES(?,?,?)"
-_DELETE_LEASE = "DELETE FROM lease WHERE id = ?"
 _CHUNK = 512
 _COPIED_PAGES = 64
 """Pages copied and synced at a time:
@@ -767,32 +766,6 @@ class Store:
 def retire(disk: Disk, directory: str, generation: int) -> None:
     """Delete a generation that is closed and not in use any more, with its companion files."""
     files.sweep(disk, files.state_path(directory, generation))
-
-
-def write_rows(database: Database, batch: Batch) -> None:
-    """Write all of a batch but its facts, inside the caller's transaction."""
-    change_rows.insert(database, batch.changes)
-    change_rows.delete(database, batch.dead)
-    if batch.leases_put:
-        database.run_each(_PUT_LEASE, batch.leases_put)
-    if batch.leases_gone:
-        database.run_each(_DELETE_LEASE, [(lease,) for lease in batch.leases_gone])
-    if batch.alarms is not None:
-        database.run("DELETE FROM alarm")
-        database.run_each(
-            "INSERT INTO alarm VALUES(?,?)",
-            [(signed(member), kind) for member, kind in batch.alarms],
-        )
-    if batch.auth_gone:
-        database.run_each("DELETE FROM auth WHERE kind = ? AND name = ?", batch.auth_gone)
-    if batch.auth_put:
-        database.run_each("INSERT OR REPLACE INTO auth VALUES(?,?,?)", batch.auth_put)
-    if batch.members is not None:
-        database.run("DELETE FROM member")
-        database.run_each(
-            "INSERT INTO member VALUES(?,?)",
-            [(signed(member), body) for member, body in batch.members],
-        )
 
 
 def _found_index(disk: Disk, path: str, vfs: str | None) -> int | None:

@@ -14,9 +14,9 @@ import apsw
 
 from net.store import connection, content, meta, schema
 from net.store.batch import ChangeRow
+from net.store.batch_rows import write_rows
 from net.store.errors import StoreError
 from net.store.foreign import ForeignDatabase, columns_of, foreign_errors
-from net.store.store import write_rows
 from sim.fuzzers.fuzzer import Action, Actions, Fuzzer, Setting, same
 from sim.fuzzers.real_store import (
     IDENTITY,
