@@ -18,9 +18,10 @@ from core.model.incremental import IncrementalJob, Steps
 from core.model.limits import KEY_COST_BYTES
 from core.model.members import BrokenMemberError, from_rows
 from core.model.prefetch import prefetch
-from core.model.records import Version, put_version, put_versions, tombstone
+from core.model.records import Version
 from core.mvcc import superseded
 from core.mvcc.changelog import ChangeLog
+from core.mvcc.row_versions import Row as Row, smallest_of, versions_of as versions_of, whole_again
 from core.mvcc.state import (
     HASH_MASK,
     NOT_COMPACTED,
@@ -32,10 +33,12 @@ from core.mvcc.state import (
     put_removed,
     version_bytes,
 )
-from core.mvcc.totals import totals_of
+from core.mvcc.superseded import DeltaVersion
+from core.mvcc.totals import sizes_of, totals_of
 
 _SLICE = 8192
 """Versions processed without a pause, once the rows are read: 2 to 5 ms."""
+_NO_LIMIT = 1 << 62
 
 _row_mod = itemgetter(1)
 _row_sub = itemgetter(2)
@@ -44,9 +47,6 @@ _row_number_and_sub = itemgetter(0, 2)
 _number = attrgetter("number")
 _put_number = attrgetter("version")
 _lease = attrgetter("lease")
-
-Row = tuple[int, int, int, bytes, int, int, int, int, int, bytes | None]
-"""(number, main, sub, key, create, version, previous number, lease, is tombstone, value)."""
 
 
 @frozen
@@ -127,22 +127,6 @@ def _fill_auth(state: State, table: Sequence[AuthRow]) -> None:
     hash_auth_rows(state, table)
 
 
-def versions_of(rows: Sequence[Row]) -> list[Version]:
-    """Return the version of each row."""
-    if not rows:
-        return []
-    numbers, mains, _, keys, creates, versions, _, leases, buried, values = zip(*rows, strict=True)
-    plain = not any(leases) and not any(buried) and all(values)
-    if plain and max(versions) < 128 and max(map(len, keys)) < 128:
-        return put_versions(keys, values, mains, creates, versions, numbers)
-    return [
-        tombstone(key, mod=main, number=number)
-        if gone
-        else put_version(key, value or b"", main, create, version, lease, number)
-        for number, main, _, key, create, version, _, lease, gone, value in rows
-    ]
-
-
 class _Loader:
     """The pass over the change rows."""
 
@@ -158,12 +142,9 @@ class _Loader:
         self._buried = 0
         self._bytes = 0
         self._begun = False
-        self._live_bytes = self._live_hash = 0
-        """Sums over the newest versions, made while a chunk is in the processor's cache."""
         self._special: dict[bytes, None] = {}
         """Keys whose newest version may be a tombstone, or have a lease."""
-        self._left_changes = 0
-        """Deltas are made for all but this many of the newest changes."""
+        self._has_deltas = False
 
     def take(self, rows: Sequence[Row]) -> None:
         """Process one chunk, column by column: row by row costs three times as much."""
@@ -175,16 +156,16 @@ class _Loader:
             self._take_ascending(rows, mods)
 
     def _take_ascending(self, rows: Sequence[Row], mods: list[int]) -> None:
-        versions, keys = versions_of(rows), list(map(_row_key, rows))
+        keys = list(map(_row_key, rows))
+        versions = self._versions(rows, keys)
         self._state.subs.update(map(_row_number_and_sub, compress(rows, map(_row_sub, rows))))
-        self._count(versions, keys, 1)
         has_tombstones = not all(map(_put_number, versions))
         if has_tombstones or any(map(_lease, versions)):
             self._special.update((v.key, None) for v in versions if v.lease or not v.version)
         replaced = self._make_newest(keys, versions)
         sizes = [0] * len(rows)
-        if is_any_replaced := any(replaced):
-            sizes = self._count(replaced, list(compress(keys, replaced)), -1)
+        if any(replaced):
+            sizes = sizes_of(replaced)
             visible = bisect_right(mods, self._compact)
             self.dead += map(_number, filter(None, replaced[:visible]))
             self._keep(keys[visible:], replaced[visible:])
@@ -192,16 +173,19 @@ class _Loader:
             has_tombstones = has_tombstones or not all(map(_put_number, filter(None, replaced)))
         buried = _buried(versions, replaced, sizes) if has_tombstones else []
         self._log(bisect_left(mods, self._compact), versions, mods, sizes, buried)
-        if is_any_replaced:
-            self._make_deltas(versions[-1].number - len(self._entry))
 
-    def _count(self, versions: Sequence[Version | None], keys: list[bytes], sign: int) -> list[int]:
-        """Add versions to the sums over live ones, or take them out; return their sizes."""
-        totals = totals_of(versions, 0)
-        size = sum(totals.sizes) + sum(map(len, keys)) + len(keys) * KEY_COST_BYTES
-        self._live_bytes += sign * size
-        self._live_hash += sign * totals.hash_sum
-        return totals.sizes
+    def _versions(self, rows: Sequence[Row], keys: list[bytes]) -> list[Version]:
+        """Return the versions of a chunk; as deltas once the history is long.
+
+        Most rows are then old versions. It costs least to make their deltas at once, while the
+        bytes are in the processor's cache, and to restore the few that turn out to be live.
+        """
+        if self._bytes <= superseded.RULE.loaded_bytes:
+            return versions_of(rows)
+        self._has_deltas = True
+        earlier = list(map(self._newest.get, keys))
+        prefetch(earlier, 1)
+        return smallest_of(rows, earlier, superseded.RULE)
 
     def _make_newest(self, keys: list[bytes], versions: list[Version]) -> list[Version | None]:
         """Make each version the newest of its key; return what each replaces."""
@@ -257,15 +241,6 @@ class _Loader:
             self._buried += sum(buried[at:end])
             at = end
 
-    def _make_deltas(self, logged: int) -> None:
-        """Make deltas while loading, so that a start never holds a long history in full."""
-        state = self._state
-        if self._bytes <= superseded.RULE.loaded_bytes:
-            self._left_changes = state.changes.count_from(0)
-            return
-        while logged - self._left_changes >= state.deltas.due_at:
-            state.deltas.step(state.changes, self._history, logged - self._left_changes)
-
     def _close_revision(self) -> None:
         entry = self._entry
         if not entry:
@@ -301,23 +276,48 @@ class _Loader:
             raise BrokenStateError(
                 f"rows end at revision {state.changes.last}, the store says {state.revision}"
             )
+        if self._has_deltas:
+            yield from self._restore_live()
         dead_keys: list[bytes] = []
         special = map(self._newest.__getitem__, self._special)
         while newest := list(islice(special, _SLICE)):
-            gone = [version for version in newest if not version.version]
-            self._count(gone, [version.key for version in gone], -1)
             dead_keys += self._remove_tombstones(newest)
             for version in filter(_lease, newest):
                 self._attach(version)
             yield
         yield from self._drop_buried_history()
-        state.resident_bytes += self._bytes + self._live_bytes
-        state.live_hash = (state.live_hash + self._live_hash) & HASH_MASK
+        state.resident_bytes += self._bytes
+        yield from self._count_live()
         keys = list(self._newest) if sorts_at_once else (yield from _ascending(self._newest))
         state.index.fill(self._newest, self._history, keys, dead_keys)
         self.dead.sort()
         for number in self.dead if state.subs else ():
             state.subs.pop(number, None)
+
+    def _restore_live(self) -> Steps[None]:
+        """Make the newest versions whole. A base that nothing else refers to becomes a delta."""
+        newest, log = self._newest, self._state.changes
+        waiting = iter(newest.values())
+        while part := list(islice(waiting, _SLICE)):
+            deltas = [each for each in part if type(each) is DeltaVersion]
+            for wholes in whole_again(deltas, superseded.RULE.slice_bytes):
+                newest.update((each.key, each) for each in wholes)
+                histories = [self._history.get(each.key) for each in wholes]
+                made = superseded.shrink_each(wholes, histories, _NO_LIMIT, superseded.RULE)[0]
+                for version in (*wholes, *made):
+                    log.exchange(version)
+                yield
+            yield
+
+    def _count_live(self) -> Steps[None]:
+        """Add the live versions and their keys to account and hash."""
+        state, keys, live = self._state, iter(self._newest), iter(self._newest.values())
+        while part := list(islice(live, _SLICE)):
+            totals = totals_of(part, 0)
+            key_bytes = sum(map(len, islice(keys, _SLICE))) + len(part) * KEY_COST_BYTES
+            state.resident_bytes += sum(totals.sizes) + key_bytes
+            state.live_hash = (state.live_hash + totals.hash_sum) & HASH_MASK
+            yield
 
     def _remove_tombstones(self, versions: list[Version]) -> list[bytes]:
         """Remove tombstones from the newest versions; return keys whose tombstones must stay."""

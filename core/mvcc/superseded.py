@@ -35,8 +35,8 @@ class Rule(NamedTuple):
     """Most changes of one slice."""
     slice_bytes: int = 512 << 10
     """Most bytes of one slice."""
-    loaded_bytes: int = 128 << 20
-    """A start loads this much history without making deltas, so that the member serves sooner."""
+    loaded_bytes: int = 32 << 20
+    """A start loads this much history whole. Later versions are deltas from the beginning."""
     value_bytes_min: int = 256
     match_bytes: int = 16
     percent_max: int = 25
@@ -194,6 +194,8 @@ def shrink_each(
         place = bisect_left(older, change.number, key=_number) - 1
         if place < 0 or (size := older[place].value_size) < rule.value_bytes_min:
             continue
+        if DeltaVersion in (type(older[place]), type(change)):
+            continue  # Made at a start: it is a delta already, or the base of its successor.
         if (smaller := _as_delta(older, place, change, rule)) is not None:
             older[place] = smaller
             made.append(smaller)
@@ -211,12 +213,25 @@ def _as_delta(older: list[Version], place: int, successor: Version, rule: Rule) 
     """
     whole = older[place]
     if place and (before := older[place - 1]).version:
-        base = _delta_and_base(before)[1] if type(before) is DeltaVersion else before.framed
-        if base is whole.framed:
+        if (base := _base_of(before)) is whole.framed:
             return whole
         if (found := _against(whole, before.key, base, rule)) is not None:
             return found
     return _against(whole, successor.key, successor.framed, rule) if successor.version else None
+
+
+def smallest(whole: Version, before: Version | None, rule: Rule) -> Version:
+    """Return a version as a delta against the base of an earlier one of its key, if that fits."""
+    if before is None or not (before.version and whole.version):
+        return whole
+    if whole.value_size < rule.value_bytes_min:
+        return whole
+    return _against(whole, before.key, _base_of(before), rule) or whole
+
+
+def _base_of(version: Version) -> bytes:
+    """Return the wire form of a whole version, or the one that a delta refers to."""
+    return _delta_and_base(version)[1] if type(version) is DeltaVersion else version.framed
 
 
 def _against(whole: Version, key: bytes, base: bytes, rule: Rule) -> DeltaVersion | None:

@@ -84,14 +84,22 @@ static bool write_restored(Writer *writer, Span delta, Span base) {
   return !news.failed;
 }
 
+bool measure_restored(Span delta, Span base, size_t *size) {
+  Writer writer = counter();
+  bool is_complete = write_restored(&writer, delta, base);
+  *size = writer.size;
+  return is_complete;
+}
+
 // (delta, base) -> bytes
 PyObject *native_restored(PyObject *const *args) {
   Span delta, base;
-  Writer writer = counter();
+  size_t size;
   if (!is_bytes(args[0], &delta) || !is_bytes(args[1], &base) ||
-      !write_restored(&writer, delta, base))
+      !measure_restored(delta, base, &size))
     return PyObject_Vectorcall(py.restored, args, 2, NULL);
-  OWNED bytes = begin_bytes(writer.size, &writer);
+  Writer writer;
+  OWNED bytes = begin_bytes(size, &writer);
   write_restored(&writer, delta, base);
   return finished(bytes, &writer);
 }

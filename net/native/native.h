@@ -21,8 +21,10 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(put_version, 7)   \
   X(next_version, 5)  \
   X(totals_of, 2)     \
+  X(sizes_of, 1)      \
   X(crc32_of, 2)      \
   X(versions_of, 1)   \
+  X(smallest_of, 3)   \
   X(tombstones, 3)    \
   X(delta_of, 4)      \
   X(restored, 2)      \
@@ -74,7 +76,6 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("core.mvcc.delta", restored)           \
   X("core.mvcc.state", CHAIN_FACTOR)       \
   X("core.mvcc.superseded", DeltaVersion)  \
-  X("core.mvcc.superseded", _as_delta)     \
   X("net.etcd.calls", Call)                \
   X("net.etcd.calls", WatchCall)           \
   X("net.http2.connection", Connection)    \
@@ -251,6 +252,26 @@ enum {
   VERSION_FIELDS
 };
 
+enum { AT_BASE = AT_ROW_HASH, AT_DELTA, DELTA_FIELDS };  // Those that differ in a DeltaVersion.
+
+static inline bool is_whole(PyObject *version) {
+  return IS_TUPLE(version, Version, VERSION_FIELDS);
+}
+static inline bool is_delta(PyObject *version) {
+  return IS_TUPLE(version, DeltaVersion, DELTA_FIELDS);
+}
+
+// shrinking.c: the fields of a `Rule` that decide about one delta.
+typedef struct {
+  int64_t value_bytes_min, percent_max, match_bytes;
+} Limits;
+int limits_of(PyObject *rule, Limits *into);
+PyObject *smallest(PyObject *whole, PyObject *before, const Limits *limits);
+void fetch_base(PyObject *version);
+
+// deltas.c: the length of what a delta restores; false if it is damaged.
+bool measure_restored(Span delta, Span base, size_t *size);
+
 // The usual write: a put without flags. If it is conditional, it is kube-apiserver's transaction:
 // "if the key's mod revision is this, put the key, else read it or do nothing".
 typedef struct {
@@ -290,6 +311,7 @@ typedef struct {
 } Record;
 Took begin_record(Record *record, PyObject *const *put);
 void fill_record(Record *record);
+PyObject *unhashed(Record *record, PyObject *const *put);
 enum { RECORDS_MAX = 64 };  // So many rows of usual sizes stay in the processor's cache.
 void fill_records(Record *const *records, size_t count);
 PyObject *end_record(Record *record, PyObject *const *put);

@@ -76,6 +76,16 @@ void fill_record(Record *record) {
   record->hash = hash_of((Span){record->writer.start, record->writer.room});
 }
 
+// Returns a Version without a hash, of which a delta can be made. The record stays unfilled.
+PyObject *unhashed(Record *record, PyObject *const *put) {
+  Writer writer = record->writer;
+  write_record(&writer, record);
+  OWNED framed = finished(record->framed, &writer);
+  OWNED value_size = framed ? size_of(record->value.size) : NULL;
+  return untracked(
+      TUPLE(Version, put[0], put[2], put[3], put[4], put[5], put[6], framed, value_size, py.zero));
+}
+
 void fill_records(Record *const *records, size_t count) {
   Span rows[RECORDS_MAX] = {0};
   uint64_t hashes[RECORDS_MAX];

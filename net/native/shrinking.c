@@ -1,15 +1,14 @@
 // Replaced versions become deltas, as in `shrink_each` of `core/mvcc/superseded.py`.
 #include "native.h"
 
-enum { AT_BASE = AT_ROW_HASH, DELTA_FIELDS = VERSION_FIELDS + 1, LINE_BYTES = 64 };
+enum { LINE_BYTES = 64, BASE_LINES = 8 };
 
-typedef struct {
-  int64_t value_bytes_min, percent_max;
-  PyObject *rule, *match_bytes;  // Borrowed.
-} Limits;
-
-static bool is_whole(PyObject *version) { return IS_TUPLE(version, Version, VERSION_FIELDS); }
-static bool is_delta(PyObject *version) { return IS_TUPLE(version, DeltaVersion, DELTA_FIELDS); }
+int limits_of(PyObject *rule, Limits *into) {
+  if (GET_NUMBER(rule, value_bytes_min, &into->value_bytes_min) ||
+      GET_NUMBER(rule, percent_max, &into->percent_max))
+    return -1;
+  return GET_NUMBER(rule, match_bytes, &into->match_bytes);
+}
 
 static int number_at(PyObject *version, int field, int64_t *into) {
   if ((is_whole(version) || is_delta(version)) && is_number(ITEM(version, field), into)) return 0;
@@ -42,9 +41,9 @@ static PyObject *against(PyObject *whole, PyObject *key, PyObject *base, const L
   if (to_span(ITEM(whole, AT_FRAMED), &own) || to_span(base, &other)) return NULL;
   int64_t longer = other.size > own.size ? (int64_t)(other.size - own.size) : 0;
   OWNED room = PyLong_FromLongLong((int64_t)own.size * limits->percent_max / 100 - longer);
-  if (!room) return NULL;
-  OWNED delta =
-      native_delta_of((PyObject *[]){ITEM(whole, AT_FRAMED), base, room, limits->match_bytes});
+  OWNED match_bytes = room ? PyLong_FromLongLong(limits->match_bytes) : NULL;
+  if (!match_bytes) return NULL;
+  OWNED delta = native_delta_of((PyObject *[]){ITEM(whole, AT_FRAMED), base, room, match_bytes});
   if (delta == Py_None) Py_RETURN_NONE;
   return untracked(TUPLE(DeltaVersion, key, ITEM(whole, AT_MOD), ITEM(whole, AT_CREATE),
                          ITEM(whole, AT_VERSION), ITEM(whole, AT_LEASE), ITEM(whole, AT_NUMBER),
@@ -55,8 +54,6 @@ static PyObject *as_delta(PyObject *older, Py_ssize_t place, PyObject *successor
                           const Limits *limits) {
   OWNED whole = Py_NewRef(PyList_GET_ITEM(older, place));
   OWNED before = place ? Py_NewRef(PyList_GET_ITEM(older, place - 1)) : NULL;
-  if (!is_whole(whole) || !is_whole(successor))
-    return PyObject_CallFunction(py._as_delta, "OnOO", older, place, successor, limits->rule);
   int64_t version = 0;
   if (before && number_at(before, AT_VERSION, &version)) return NULL;
   if (version) {
@@ -69,10 +66,26 @@ static PyObject *as_delta(PyObject *older, Py_ssize_t place, PyObject *successor
   return against(whole, ITEM(successor, AT_KEY), ITEM(successor, AT_FRAMED), limits);
 }
 
+// Like its twin, but None stands for the whole version, which therefore needs no hash yet.
+PyObject *smallest(PyObject *whole, PyObject *before, const Limits *limits) {
+  int64_t earlier, version, size;
+  if (before == Py_None) Py_RETURN_NONE;
+  if (number_at(before, AT_VERSION, &earlier) || number_at(whole, AT_VERSION, &version) ||
+      number_at(whole, AT_VALUE_SIZE, &size))
+    return NULL;
+  if (!earlier || !version || size < limits->value_bytes_min) Py_RETURN_NONE;
+  return against(whole, ITEM(before, AT_KEY), base_of(before), limits);
+}
+
 // A hint cannot fault, whatever its address.
 static void fetch_lines(const void *start, size_t lines) {
   for (size_t at = 0; at < lines; at++)
     __builtin_prefetch((const void *)((uintptr_t)start + at * LINE_BYTES));
+}
+
+// Starts to load the beginning of a version's base; the processor follows from there.
+void fetch_base(PyObject *version) {
+  if (is_whole(version) || is_delta(version)) fetch_lines(base_of(version), BASE_LINES);
 }
 
 // Starts to load the last versions of a history: 0 their pointers, 1 themselves, 2 their fields.
@@ -94,12 +107,8 @@ static void fetch_ahead(PyObject *histories, Py_ssize_t at, int level) {
 // (changes, histories, bytes_max, rule) -> (smaller versions, changes taken, bytes seen, saved)
 PyObject *native_shrink_each(PyObject *const *args) {
   int64_t bytes_max, seen = 0, saved = 0;
-  OWNED match_bytes = GET(args[3], match_bytes);
-  Limits limits = {.rule = args[3], .match_bytes = match_bytes};
-  if (!match_bytes || to_number(args[2], &bytes_max) ||
-      GET_NUMBER(args[3], value_bytes_min, &limits.value_bytes_min) ||
-      GET_NUMBER(args[3], percent_max, &limits.percent_max))
-    return NULL;
+  Limits limits;
+  if (to_number(args[2], &bytes_max) || limits_of(args[3], &limits)) return NULL;
   OWNED changes = PySequence_Tuple(args[0]);
   OWNED histories = changes ? PySequence_Tuple(args[1]) : NULL;
   OWNED made = histories ? PyList_New(0) : NULL;
@@ -119,6 +128,7 @@ PyObject *native_shrink_each(PyObject *const *args) {
         (place >= 0 && number_at(PyList_GET_ITEM(older, place), AT_VALUE_SIZE, &size)))
       return NULL;
     if (place < 0 || size < limits.value_bytes_min) continue;
+    if (is_delta(PyList_GET_ITEM(older, place)) || is_delta(change)) continue;
     OWNED smaller = as_delta(older, place, change, &limits);
     if (!smaller) return NULL;
     if (smaller != Py_None) {

@@ -29,3 +29,31 @@ PyObject *native_totals_of(PyObject *const *args) {
   OWNED chain_hash = hash_sum ? PyLong_FromUnsignedLongLong(chain) : NULL;
   return TUPLE(Totals, hash_sum, chain_hash, sizes);
 }
+
+static int measure(PyObject *version, size_t *size) {
+  Span framed, base;
+  if (is_whole(version)) {
+    if (to_span(ITEM(version, AT_FRAMED), &framed)) return -1;
+    *size = framed.size;
+    return 0;
+  }
+  if (is_delta(version) && is_bytes(ITEM(version, AT_DELTA), &framed) &&
+      is_bytes(ITEM(version, AT_BASE), &base) && measure_restored(framed, base, size))
+    return 0;
+  wrong_type("a Version");
+  return -1;
+}
+
+// (versions) -> list[int]
+PyObject *native_sizes_of(PyObject *const *args) {
+  OWNED versions = PySequence_Tuple(args[0]);
+  OWNED sizes = versions ? PyList_New(0) : NULL;
+  for (Py_ssize_t at = 0; sizes && at < PyTuple_GET_SIZE(versions); at++) {
+    PyObject *version = ITEM(versions, at);
+    size_t size = 0;
+    if (version != Py_None && measure(version, &size)) return NULL;
+    OWNED boxed = size_of(version == Py_None ? 0 : size + (size_t)py.VERSION_COST_BYTES);
+    if (!boxed || PyList_Append(sizes, boxed)) return NULL;
+  }
+  return Py_XNewRef(sizes);
+}

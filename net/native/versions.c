@@ -31,13 +31,14 @@ PyObject *native_tombstones(PyObject *const *args) {
   return Py_XNewRef(made);
 }
 
-// The columns of `core.mvcc.loading.Row`.
+// The columns of `core.mvcc.row_versions.Row`.
 enum { NUMBER, MAIN, SUB, KEY, CREATE, VERSION, PREVIOUS, LEASE, IS_TOMBSTONE, VALUE, COLUMNS };
 
 // A row on its way to a Version.
 typedef struct {
   PyObject *put[7];  // The arguments of `put_version`, borrowed; NULL for a tombstone.
   Record record;
+  PyObject *delta;  // Owned; NULL for a whole version.
 } Loaded;
 
 static int begin_row(Loaded *into, PyObject *row) {
@@ -57,11 +58,29 @@ static int begin_row(Loaded *into, PyObject *row) {
   return begin_record(&into->record, into->put) == FAILED ? -1 : 0;
 }
 
-// Other threads run while the values are copied and hashed.
-static PyObject *load_rows(Loaded *all, PyObject *rows) {
+// The wire form of a row that becomes a delta is never hashed, and the next row reuses its memory.
+static int try_delta(Loaded *row, PyObject *before, const Limits *limits) {
+  if (!row->put[0] || before == Py_None) return 0;
+  OWNED whole = row->record.framed ? unhashed(&row->record, row->put)
+                                   : end_record(&row->record, row->put);
+  OWNED delta = whole ? smallest(whole, before, limits) : NULL;
+  if (!delta) return -1;
+  if (delta != Py_None) {
+    row->delta = Py_NewRef(delta);
+    Py_CLEAR(row->record.framed);
+  }
+  return 0;
+}
+
+// Other threads run while whole versions are copied and hashed. Without `earlier` all are whole.
+static PyObject *load_rows(Loaded *all, PyObject *rows, PyObject *earlier, const Limits *limits) {
   Py_ssize_t count = PyTuple_GET_SIZE(rows);
-  for (Py_ssize_t at = 0; at < count; at++)
-    if (begin_row(&all[at], ITEM(rows, at))) return NULL;
+  for (Py_ssize_t at = 0; at < count; at++) {
+    if (earlier && at + 1 < count) fetch_base(ITEM(earlier, at + 1));
+    if (begin_row(&all[at], ITEM(rows, at)) ||
+        (earlier && try_delta(&all[at], ITEM(earlier, at), limits)))
+      return NULL;
+  }
   PyThreadState *state = PyEval_SaveThread();
   for (Py_ssize_t at = 0; at < count;) {
     Record *group[RECORDS_MAX];
@@ -74,21 +93,40 @@ static PyObject *load_rows(Loaded *all, PyObject *rows) {
   OWNED made = PyList_New(0);
   for (Py_ssize_t at = 0; made && at < count; at++) {
     PyObject *row = ITEM(rows, at);
-    OWNED version = all[at].put[0] ? end_record(&all[at].record, all[at].put)
+    Loaded *each = &all[at];
+    OWNED version = each->delta    ? Py_NewRef(each->delta)
+                    : each->put[0] ? end_record(&each->record, each->put)
                                    : tombstone(ITEM(row, KEY), ITEM(row, MAIN), ITEM(row, NUMBER));
     if (!version || PyList_Append(made, version)) return NULL;
   }
   return Py_XNewRef(made);
 }
 
+static PyObject *versions_of(PyObject *rows, PyObject *earlier, const Limits *limits) {
+  Loaded *all = PyMem_Calloc((size_t)PyTuple_GET_SIZE(rows), sizeof *all);
+  if (!all) return PyErr_NoMemory();
+  PyObject *made = load_rows(all, rows, earlier, limits);
+  for (Py_ssize_t at = 0; at < PyTuple_GET_SIZE(rows); at++) {
+    Py_XDECREF(all[at].record.framed);
+    Py_XDECREF(all[at].delta);
+  }
+  PyMem_Free(all);
+  return made;
+}
+
 // (rows) -> list[Version]
 PyObject *native_versions_of(PyObject *const *args) {
   OWNED rows = PySequence_Tuple(args[0]);
-  if (!rows) return NULL;
-  Loaded *all = PyMem_Calloc((size_t)PyTuple_GET_SIZE(rows), sizeof *all);
-  if (!all) return PyErr_NoMemory();
-  PyObject *made = load_rows(all, rows);
-  for (Py_ssize_t at = 0; at < PyTuple_GET_SIZE(rows); at++) Py_XDECREF(all[at].record.framed);
-  PyMem_Free(all);
-  return made;
+  return rows ? versions_of(rows, NULL, NULL) : NULL;
+}
+
+// (rows, earlier, rule) -> list[Version]
+PyObject *native_smallest_of(PyObject *const *args) {
+  Limits limits;
+  OWNED rows = limits_of(args[2], &limits) ? NULL : PySequence_Tuple(args[0]);
+  OWNED earlier = rows ? PySequence_Tuple(args[1]) : NULL;
+  if (!earlier) return NULL;
+  if (PyTuple_GET_SIZE(rows) != PyTuple_GET_SIZE(earlier))
+    return wrong_type("an earlier version or None for each row");
+  return versions_of(rows, earlier, &limits);
 }

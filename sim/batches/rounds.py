@@ -57,7 +57,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "pacing": Part(0.1, 3, ("core/requests/pacing",)),
     "structures": Part(0.4, 15, ("core/mvcc/ordered", "core/watch/range_map", "core/auth/rights")),
     "deltas": Part(0.4, 12, ("core/mvcc/superseded", "core/mvcc/delta")),
-    "images": Part(0.6, 15, ("core/mvcc/loading", "core/mvcc/unloading")),
+    "images": Part(0.6, 15, ("core/mvcc/loading", "core/mvcc/row_versions", "core/mvcc/unloading")),
     "buffer": Part(0.3, 10, ("net/event_loop/store_buffer", "net/event_loop/dead_rows")),
     "log": Part(0.3, 9, ("net/raft/log",)),
     "backlog": Part(0.2, 4, ("net/raft/backlog",)),

@@ -2,16 +2,19 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import Final
 
 from attrs import evolve
 
 from core.model import members, operations as ops
 from core.model.incremental import IncrementalJob
-from core.mvcc import invariants, unloading
+from core.model.records import Version
+from core.mvcc import invariants, superseded, unloading
 from core.mvcc.compaction import is_scrubbed, scrub_step
 from core.mvcc.loading import BrokenStateError, Facts, Row, load, loading
 from core.mvcc.state import State
+from sim.environment.swapping import swapped
 from sim.fuzzers.fuzzer import Actions, Setting, same
 from sim.fuzzers.state_fuzzer import StateFuzzer
 
@@ -83,8 +86,18 @@ class ImagesFuzzer(StateFuzzer):
         deleted = sorted(self._dead)[: self.chance.randint(0, len(self._dead))]
         rows = [row for row in self._rows if row[0] not in deleted]
         steps = loading(unloading.facts_of(self.state), self._chunks(rows))
-        state, dead = IncrementalJob(steps).whole()
+        # Values of any size become deltas, from the first old version on or some way later.
+        rule = superseded.Rule(
+            loaded_bytes=len(rows) % 3 * 1_000, slice_bytes=7, value_bytes_min=1, match_bytes=2,
+            percent_max=400,
+        )  # fmt: skip
+        with swapped(superseded, "RULE", rule):
+            state, dead = IncrementalJob(steps).whole()
         invariants.check(state)
+        logged = {each.number: each for each in state.changes.between(0, state.revision)}
+        for each in chain(state.index.live.values(), *state.index.history.values()):
+            assert logged.get(each.number, each) is each, f"the log has a copy of {each}"
+        assert all(type(each) is Version for each in state.index.live.values()), "a delta is live"
         same("rows to delete", dead, sorted(self._dead.difference(deleted)))
         same("the loaded state", _summary(state), _summary(self.state))
         for revision in (self.state.revision - 2, self.state.revision):

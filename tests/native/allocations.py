@@ -14,7 +14,7 @@ from core.events.watch_types import Events
 from core.model.answers import Done, PutAnswer
 from core.model.codec import ProposalId, Proposed, encode, encode_pack
 from core.model.operations import AuthenticatedCommand, Compare, Put, Range, Txn
-from core.mvcc.loading import versions_of
+from core.mvcc.row_versions import smallest_of, versions_of
 from core.mvcc.superseded import Rule
 from core.quotas.accounts import Accounts, Cell
 from core.quotas.limits import Limits
@@ -64,7 +64,8 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
     batch.append(Propose(LARGE, b"", signed))
     batch.append(Propose(LARGE, b"", Put(b"key", b"value", prev_kv=True)))
     versions, proposed = versions_of(ROWS), [Proposed(ProposalId(1, 1), UPDATE)] * 2
-    alike = versions_of([(n, n, 0, b"key", 1, n, 0, 0, 0, b"v" * 900) for n in range(1, 5)])
+    similar = [(n, n, 0, b"key", 1, n, 0, 0, 0, b"v" * 900) for n in range(1, 5)]
+    alike = versions_of(similar)
     notice = Notify(watch.watch_stream, Events(LARGE, 1, b"events", 1, False))
 
     def answers() -> tuple:
@@ -81,8 +82,10 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "put_version": lambda: (b"key", b"v" * 300, LARGE, LARGE, 1, LARGE, LARGE),
         "next_version": lambda: (versions[0], b"v" * 300, LARGE, LARGE, LARGE),
         "totals_of": lambda: ([*versions, None], LARGE),
+        "sizes_of": lambda: ([None, *smallest_of(similar, alike, Rule())],),
         "crc32_of": lambda: (b"v" * 300, 1 << 20),
         "versions_of": lambda: (ROWS,),
+        "smallest_of": lambda: ([*similar, *ROWS], alike + [None] * len(ROWS), Rule()),
         "tombstones": lambda: ([b"key", b"other"], LARGE, LARGE),
         "delta_of": lambda: (b"a value", b"the value", LARGE, 2),
         "restored": lambda: (b"\0a value", b"the value"),

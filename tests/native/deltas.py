@@ -3,7 +3,7 @@
 from random import Random
 
 from core.model.records import Version, put_version, tombstone
-from core.mvcc.superseded import Rule
+from core.mvcc.superseded import Rule, smallest
 from net.native import twins
 from tests.support.edits import edited, similar_pair
 
@@ -51,6 +51,22 @@ def compare_shrinking(chance: Random, count: int) -> None:
             stored = [(type(each), each[:]) for older in history.values() for each in older]
             results.append((returned, stored))
         assert results[0] == results[1]
+        _compare_loading(chance, changes, rule)
+
+
+def _compare_loading(chance: Random, changes: list[Version], rule: Rule) -> None:
+    """Assert that both make the same rows deltas, against wholes and deltas, with equal sizes."""
+    rows = [
+        (v.number, v.mod, 0, v.key, v.create, v.version, 0, v.lease, v.is_tombstone, v.value)
+        for v in changes
+    ]
+    known = [None, *changes, *(smallest(each, chance.choice(changes), rule) for each in changes)]
+    earlier = chance.choices(known, k=len(rows))
+    made = [form(rows, earlier, rule) for form in twins.functions()["smallest_of"]]
+    python, native = ([(type(each), each[:]) for each in versions] for versions in made)
+    assert python == native
+    assert [each.framed for each in made[1]] == [each.framed for each in changes]
+    assert agreed("sizes_of", [None, *made[1]]) == agreed("totals_of", [None, *changes], 0).sizes
 
 
 def _changes(chance: Random) -> list[Version]:

@@ -94,18 +94,44 @@ def test_a_history_of_small_changes_takes_a_fraction_of_its_account(
     assert taken < state.resident_bytes // 6
 
 
-def test_a_start_makes_deltas_while_it_reads_the_rows(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(superseded, "RULE", Rule(loaded_bytes=1 << 20))
-    state = updated(3000)
+def reloaded(state: State, chunk_rows: int) -> State:
     rows = [
         (v.number, v.mod, 0, v.key, v.create, v.version, 0, 0, 0, v.value)
         for v in state.changes.between(0, state.revision)
     ]
     facts = Facts(1, 1, state.revision, -1, state.change_count, state.chain_hash, (), ())
-    loaded, _ = load(facts, [rows[at : at + 500] for at in range(0, 3000, 500)])
+    loaded, _ = load(facts, [rows[at : at + chunk_rows] for at in range(0, len(rows), chunk_rows)])
     check(loaded)
-    assert loaded.index.history == state.index.history
-    assert delta_count(loaded) > 1500
+    assert (loaded.index.live, loaded.index.history) == (state.index.live, state.index.history)
+    assert (loaded.resident_bytes, loaded.live_hash) == (state.resident_bytes, state.live_hash)
+    assert DeltaVersion not in map(type, loaded.index.live.values())
+    return loaded
+
+
+def whole_count(state: State) -> int:
+    """Return the number of whole wire forms that the history holds, as versions or as bases."""
+    kept = (v for older in state.index.history.values() for v in older)
+    return len({id(v[8] if type(v) is DeltaVersion else v.framed) for v in kept})
+
+
+def test_a_start_makes_deltas_while_it_reads_the_rows(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(superseded, "RULE", Rule(loaded_bytes=1 << 20))
+    loaded = reloaded(updated(3000), 500)
+    assert (whole_count(loaded), delta_count(loaded)) == (500, 2480)
+    catch_up(loaded)
+    check(loaded)
+    # Each key keeps the base of the versions that were loaded whole, and that of the others.
+    assert (whole_count(loaded), delta_count(loaded)) == (40, 2940)
+
+
+def test_a_start_keeps_no_second_whole_copy_of_keys_with_one_old_version(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(superseded, "RULE", Rule(loaded_bytes=0))
+    loaded = reloaded(updated(40), 1)
+    # The first old version is read before there is a history.
+    bases = [older[0][8] for older in loaded.index.history.values()][1:]
+    assert list(map(id, bases)) == [id(each.framed) for each in loaded.index.live.values()][1:]
 
 
 def test_unrelated_values_stay_whole_and_are_tried_seldom() -> None:
