@@ -335,6 +335,14 @@ def reader(path: str, vfs: str | None = None) -> Database:
     return Database(path, apsw.SQLITE_OPEN_READONLY, vfs)
 
 
+def bulk_reader(path: str) -> Database:
+    """Open a `reader` without SQLite's mutex, which is half the cost of reading a row.
+
+    Nothing then notices two threads that use it, or one of its cursors, at the same time.
+    """
+    return Database(path, apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_NOMUTEX, None)
+
+
 def plain(path: str, *, vfs: str | None) -> Database:
     """Open a database that has no other user, without any journal.
 

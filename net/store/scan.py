@@ -46,7 +46,7 @@ def scan(path: str, chunk_rows: int) -> Generator[list[ChangeRow]]:
 
 
 def _reader(stack: ExitStack, path: str) -> Database:
-    database = stack.enter_context(closing(connection.reader(path)))
+    database = stack.enter_context(closing(connection.bulk_reader(path)))
     database.wait_for_locks(connection.LOCK_MS_MAX)
     database.pragma("cache_size", STRETCH_ROWS + _INNER_PAGES)
     stack.enter_context(database.reading())
