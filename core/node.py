@@ -327,6 +327,7 @@ class Node:
         self.hand_over.elected(self.now_ms)
         self._timeouts.leader_known()
         self._effects += self.queries.forwarded.lose()
+        self.queries.repeat_forwarded()
         self.lessor.promote(self.state.leases)
         self._effects += self.membership.elected()
 
@@ -341,6 +342,7 @@ class Node:
         if given.leader != self.leader:
             self.leader = given.leader
             self._effects += self.queries.forwarded.lose()
+        self.queries.repeat_forwarded()
         self._effects += self.membership.deposed()
         self.lessor.demote()
         self.proposals.drop_expiries()

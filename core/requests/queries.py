@@ -72,9 +72,22 @@ class Queries:
         self._answer_all(self.pending.ready(given.round, given.log_index, applied_index))
 
     def on_read_lost(self, given: ReadLost) -> None:
-        """Fail the reads of a round that no quorum has confirmed."""
+        """Fail the reads of a round that no quorum has confirmed, but for those about leases."""
         for asked in self.pending.lose(given.round):
-            self._effects.append(Reply(asked.token, LEADER_CHANGED))
+            if not is_for_leader(asked.query):
+                self._effects.append(Reply(asked.token, LEADER_CHANGED))
+            elif self._node.leader or self._node.leading_term:
+                self.on_query(asked)
+            else:
+                self.forwarded.hold(asked)
+
+    def repeat_forwarded(self) -> None:
+        """Pass the forwarded queries to a new leader, which may be this member."""
+        if self._node.leading_term:
+            for asked in self.forwarded.take_queries():
+                self.pending.gather(asked)
+        elif self._node.leader:
+            self._effects += self.forwarded.repeat(self._node.leader)
 
     def answer_up_to(self, applied_index: int) -> None:
         """Answer the reads, and pass on the leader's answers, that waited for this index."""

@@ -74,6 +74,8 @@ class Dispatcher:
                     self.roles.become_follower(term, leader=peer)
                 self.follower.append(peer, message)
         elif term > replica.term and self._raises_term(peer, message):
+            if type(message) is RequestVote and message.handed:
+                self.roles.keep_proposals()
             self.roles.become_follower(term)
             if type(message) is RequestVote:
                 self.votes.take(peer, message)

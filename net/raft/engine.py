@@ -80,6 +80,7 @@ class RaftEngine:
         self._roles = roles
         self._leader = leader
         self._follower = follower
+        self._handed_over = follower.handed_over
         self._votes = votes
         self._dispatcher = Dispatcher(replica, roles, leader, follower, votes)
         self._requests = Requests(replica, leader, follower)
@@ -187,6 +188,8 @@ class RaftEngine:
             self._end_transfer()
         if replica.known_commit > replica.commit:
             self._give_out_committed()
+        if self._handed_over.open:
+            self._handed_over.settle()
         if leader.rounds.held or leader.rounds.begun:
             leader.begin_rounds()
         if replica.term_write_failed:

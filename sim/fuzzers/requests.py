@@ -184,10 +184,24 @@ class RequestsFuzzer(CoreFuzzer):
         if before:
             self._lost_ms = self.now_ms
         if before != self._leader:
-            self._end("answer", None, errors.LEADER_CHANGED)
             self._end("change", None, errors.TIMED_OUT_LEADER)
-        is_mine = self._leader == ME
-        self.step(inputs.Elected(self.term) if is_mine else inputs.Deposed(self.term, self._leader))
+        asked = {token: each for token, each in self._open.items() if each.awaits == "answer"}
+        if self._leader == ME:
+            self._lead(asked)
+        else:
+            sent = only(ForwardToLeader, self.step(inputs.Deposed(self.term, self._leader)))
+            due = [(each.number, self._leader) for each in asked.values() if self._leader]
+            same("forwarded again", [(each.number, each.leader) for each in sent], due)
+
+    def _lead(self, asked: dict[int, _Open]) -> None:
+        """The member answers the queries that it had forwarded, after a round of their own."""
+        if asked:
+            self._unsent.append(round_ := _Open("round", 0))
+            self.step(inputs.Elected(self.term))
+            self._end("answer", None, None)
+            self.step(inputs.ReadReady(round_.number, self.state.applied_index))
+        else:
+            self.step(inputs.Elected(self.term))
 
     def _watch(self) -> None:
         stream, wants_leader = WatchStream(), self.odds(0.7)

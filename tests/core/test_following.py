@@ -1,5 +1,6 @@
 """A core in a cluster: proposals of unknown outcome, changing leaders, received snapshots."""
 
+import pytest
 from attrs import evolve
 
 from core.events.effects import (
@@ -145,11 +146,28 @@ def test_what_was_asked_in_another_life_answers_nothing_in_this_one() -> None:
     assert len(replies(newer.step(ReadReady(rounds[1], 0)))) == 1
 
 
-def test_a_question_is_lost_with_the_leader_it_went_to() -> None:
+@pytest.mark.parametrize("refusal", [NO_LEADER, LEADER_CHANGED])
+def test_a_query_about_a_lease_goes_to_the_next_leader(refusal) -> None:
+    node = Node(State(), CONFIG)
+    node.step(Deposed(1, leader=5))
+    (asked,) = node.step(QueryReceived("client", LeaseKeepAlive(9)))
+    assert list(node.step(LeaderAnswered(asked.number, refusal))) == []
+    assert list(node.step(Deposed(2, leader=0))) == []
+    assert list(node.step(Deposed(2, leader=6))) == [asked._replace(leader=6)]
+    answer = LeaseKeepAliveAnswer(3, 9, 10)
+    assert replies(node.step(LeaderAnswered(asked.number, answer))) == [("client", answer)]
+
+
+def test_a_query_about_a_lease_outlasts_the_election_and_the_deposition_of_its_member() -> None:
     node = Node(State(), CONFIG)
     node.step(Deposed(1, leader=5))
     node.step(QueryReceived("client", LeaseTimeToLive(9)))
-    assert replies(node.step(Deposed(2, leader=6))) == [("client", LEADER_CHANGED)]
+    assert replies(node.step(Elected(2))) == []
+    (read,) = node.begin_reads()
+    node.step(Deposed(3, leader=0))
+    assert list(node.step(ReadLost(read.round))) == []
+    (asked,) = node.step(Deposed(3, leader=6))
+    assert asked[1:] == (6, LeaseTimeToLive(9))
 
 
 def test_only_a_leader_answers_other_members_and_after_a_round() -> None:

@@ -2,17 +2,18 @@
 
 A follower acknowledges only durable entries. When the link to the leader breaks, or the leader
 changes, the outcome of each forwarded proposal is unknown, and its client gets
-`core.model.errors.TIMED_OUT_LEADER`. ReadIndex requests are repeated on a new link to the
-same leader.
+`core.model.errors.TIMED_OUT_LEADER`; but not if the leader hands over (`net.raft.handed_over`).
+ReadIndex requests are repeated on a new link to the same leader.
 """
 
 from collections.abc import Sequence
 
-from attrs import define, field
+from attrs import Factory, define, field
 
 from core.model.tuples import new
 from net.raft.changes import change_of
 from net.raft.election import ElectionTimer
+from net.raft.handed_over import HandedOver
 from net.raft.messages import (
     NO_ROOM,
     AppendEntries,
@@ -69,6 +70,9 @@ class Follower:
     """A leader whose log lacks a committed entry: (member, term, since when in ms)."""
     _acked: tuple[int, int, int] = (0, 0, 0)
     """The last acknowledgement on this link: (term, up to where the logs match, when in ms)."""
+    handed_over: HandedOver = field(
+        default=Factory(lambda self: HandedOver(self.replica), takes_self=True), init=False
+    )
 
     def begin(self) -> None:
         """Begin to follow, in a new term or role. The log may have been replaced by a snapshot."""
@@ -262,6 +266,7 @@ class Follower:
     def proposal_answered(self, message: ForwardedProposalResponse) -> None:
         """Handle the leader's response to a forwarded proposal."""
         if message.token not in self._unanswered:
+            self.handed_over.answered(message)
             return
         del self._unanswered[message.token]
         if not message.at:
@@ -293,6 +298,15 @@ class Follower:
         self._snapshot_index = index
         for each in [each for each in self._appended if each <= index]:
             self.replica.out.resolved.append(Outcome(self._appended.pop(each)[1], refused=False))
+
+    def keep_forwarded(self) -> None:
+        """Go on waiting for the forwarded proposals under the next leader."""
+        for token in self._unanswered:
+            self.handed_over.add(token)
+        for index, (term, token) in self._appended.items():
+            self.handed_over.add(token, index, term)
+        self._unanswered.clear()
+        self._appended.clear()
 
     def forget_leader(self) -> None:
         """Follow no leader, and end the requests to the last one."""

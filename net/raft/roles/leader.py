@@ -103,6 +103,11 @@ class Leader:
         for follower in self.progress.values():
             follower.begin(replica.now_ms, replica.log.last_index + 1)
 
+    def take_proposals(self) -> dict[int, int]:
+        """Return the token of each own proposal that is not applied, by index, and forget them."""
+        tokens, self._tokens = self._tokens, {}
+        return tokens
+
     def end(self) -> None:
         """Stop leading: the outcome of open proposals is unknown, open reads fail."""
         out = self.replica.out

@@ -45,6 +45,12 @@ class Roles:
             self.timer.forget_leader()
             self.timer.wait(replica.now_ms)
 
+    def keep_proposals(self) -> None:
+        """Prepare for the next term of a transfer, in which open proposals will be applied."""
+        self.follower.keep_forwarded()
+        for index, token in self.leader.take_proposals().items():
+            self.follower.handed_over.add(token, index, self.replica.term)
+
     def become_candidate(self, term: int) -> None:
         """Stand for election in `term`, with this member's own vote."""
         self.follower.forget_leader()

@@ -57,6 +57,7 @@ class Votes:
             if is_counted and self.count_vote(peer):
                 self.roles.become_leader()
         elif peer == replica.leader and self.may_campaign():
+            self.roles.keep_proposals()
             self.campaign(handed=True)
 
     # As a voter.
