@@ -37,7 +37,7 @@ class Source(NamedTuple):
     user: str
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class _Series:
     failures: int = 0
     under_way: int = 0

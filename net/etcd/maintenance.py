@@ -105,7 +105,7 @@ ETCD_VERSION = "3.7.0"
 _Handler = Callable[[Call, bytes], None]
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class _Sending:
     """A snapshot that is being sent to a client."""
 

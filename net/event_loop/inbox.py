@@ -10,7 +10,7 @@ JobRequest = tuple[Job, Callable[[object], None]]
 """A job, and the function that gets its result in a later turn."""
 
 
-@frozen(eq=False)
+@frozen(eq=False, repr=False)
 class Inbox:
     """Inputs for the next turn, and jobs to start at the end of this one, each in order.
 

@@ -48,7 +48,7 @@ _PREFIXES: Final[Mapping[str, str]] = {
 }
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class _Window:
     """Lines written in the second that began at `since_ms`, and lines suppressed since then."""
 
@@ -68,7 +68,7 @@ class _Window:
         return held_back
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class SlowLog:
     """Compares durations with the limits and writes the warnings of one member."""
 

@@ -49,7 +49,7 @@ _NS_PER_MS: Final = 1_000_000
 _NS_PER_S: Final = 1_000_000_000
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class _Held:
     """When a rate-limited message was last written, and how many were suppressed since."""
 
@@ -57,7 +57,7 @@ class _Held:
     count: int = 0
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class Sink:
     """Where one member's lines go: a level, a format, a clock and a function that takes a line.
 
@@ -127,7 +127,7 @@ class Sink:
         return count
 
 
-@attrs.frozen(eq=False)
+@attrs.frozen(eq=False, repr=False)
 class Logger:
     """Writes lines to a sink and adds its own fields to each.
 

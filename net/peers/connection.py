@@ -85,7 +85,7 @@ class Traffic:
     """Messages dropped because the outbox was full."""
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class PeerConnection:
     """One connection between two members.
 

@@ -35,7 +35,7 @@ class DialError(Exception):
     """A URL cannot be dialled; the text says why."""
 
 
-@frozen(eq=False)
+@frozen(eq=False, repr=False)
 class OpenSocket:
     """A socket that was opened to a member, after the TLS handshake."""
 
@@ -52,7 +52,7 @@ class OpenSocket:
         self.sock.close()
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class SocketDialler:
     """Dials members over the operating system's sockets."""
 

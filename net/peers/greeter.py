@@ -100,7 +100,7 @@ def _nothing(_contacts: Sequence[Contact]) -> None:
     pass
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Greeter:
     """Reports one member's data directory, checks those of others, and tracks its own `Conduct`."""
 

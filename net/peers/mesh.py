@@ -131,7 +131,7 @@ class Self:
     frame_bytes_max: int = FRAME_BYTES_MAX
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class _Peer:
     """The state of the link to one other member."""
 
@@ -156,7 +156,7 @@ class _Peer:
         return self.lines > 0
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Mesh:
     """`net.peers.links.Links` over real connections, owned by the reactor's task."""
 

@@ -32,7 +32,7 @@ from net.transport.application import Codec
 from net.transport.listen import PeerInfo
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class MemberPeers:
     """The other members, from start to stop. Its `snapshots` must pass their inputs to `give`."""
 

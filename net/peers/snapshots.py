@@ -59,7 +59,7 @@ T = TypeVar("T")
 Then = Callable[[object], None]
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Kept:
     """A snapshot that is being sent, or was sent lately: the pinned store, or a copy of it."""
 
@@ -77,7 +77,7 @@ class Kept:
         return self.copy.index >= index and (self.pin is None or self.pin.state is PinState.HELD)
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class _Sending:
     """The transfer of a snapshot to one peer."""
 
@@ -97,7 +97,7 @@ class _Sending:
         return now_ms - self.heard_ms >= STALL_MS + loading_ms
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class _Receiving:
     """The transfer of a snapshot from the member `sender`; `peer` is 0 once its link is lost."""
 
@@ -138,7 +138,7 @@ class StagedStore:
         return self.snapshots.taken_over(old, self.loaded)
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Snapshots:
     """Sends and receives snapshots for one member; `give` passes inputs to the driver."""
 

@@ -130,7 +130,7 @@ class Part:
         files.sweep(self.disk, self.path)
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Loaded:
     """A store generation made of a snapshot, opened, with its state and the rows to delete."""
 
@@ -140,7 +140,7 @@ class Loaded:
     dead: list[int]
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Stager:
     """Creates store generations in one member's directory."""
 

@@ -14,19 +14,20 @@ from typing import Final
 _BEYOND_C0: Final = (
     r"\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udc7f\udd00-\udfff"
 )
-_IN_A_LINE: Final = re.compile(rf"[\x00-\x1f{_BEYOND_C0}]")
-_IN_LINES: Final = re.compile(rf"[\x00-\x08\x0b-\x1f{_BEYOND_C0}]")
+# Compiled at their first use: that takes 1 ms each, and most processes need neither.
+_IN_A_LINE: Final = rf"[\x00-\x1f{_BEYOND_C0}]"
+_IN_LINES: Final = rf"[\x00-\x08\x0b-\x1f{_BEYOND_C0}]"
 _IN_JSON: Final = re.compile(f"[{_BEYOND_C0}]")
 
 
 def escaped(text: str | bytes) -> str:
     r"""Return text as one line without control characters; a byte that is not UTF-8 as `\xff`."""
-    return _IN_A_LINE.sub(_as_in_python, _decoded(text))
+    return re.sub(_IN_A_LINE, _as_in_python, _decoded(text))
 
 
 def escaped_lines(text: str | bytes) -> str:
     """Return the same as `escaped`, but keep line feeds and tabs."""
-    return _IN_LINES.sub(_as_in_python, _decoded(text))
+    return re.sub(_IN_LINES, _as_in_python, _decoded(text))
 
 
 def escaped_json(document: str) -> str:

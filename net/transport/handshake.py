@@ -43,7 +43,7 @@ _PLAINTEXT_ANSWER: Final = (
 )
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class _Handshake:
     sock: socket.socket
     handle: int

@@ -76,7 +76,7 @@ class ListenUrl:
         return f"{self.scheme}://{host}:{self.port}"
 
 
-@attrs.frozen(eq=False)
+@attrs.frozen(eq=False, repr=False)
 class Listener:
     """A bound, listening socket with its URL; `tls` is set if the URL is secure."""
 

@@ -76,7 +76,7 @@ _INTERNAL_ERROR: Final = "internal error"
 _HTTP_ENTRANCES: Final = {Role.PEER: Entrance.CONTROL, Role.GUEST: Entrance.JOIN}
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class Connection:
     """A socket link, its codec, and the output between them.
 

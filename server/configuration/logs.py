@@ -104,7 +104,7 @@ def _read_rotation(read: Reader) -> Rotation | None:
     )
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class Outputs:
     """The open outputs of a log; `lines_lost` counts lines that some output did not take."""
 
@@ -141,7 +141,7 @@ class Outputs:
             self.lines_lost += 1
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class LogFile:
     """One log file, opened to append, rotated by size if asked for."""
 

@@ -188,7 +188,7 @@ class OwnRequest(Call):
         self.fail(INTERNAL_ERROR)
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class _Waiting:
     question: OwnRequest
     pending: Http1Pending

@@ -33,7 +33,7 @@ from server.process.recover import Directory
 from server.process.rejoining import Rejoin, rejoin
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class DamagedStarts:
     """Decides whether a member whose start failed on damaged files rejoins its cluster."""
 

@@ -24,7 +24,7 @@ _SEND_S_MAX: Final = 0.2
 _SOCKETS: Final = ("/", "@")
 
 
-@attrs.define(eq=False)
+@attrs.define(eq=False, repr=False)
 class ServiceManager:
     """The service manager behind `NOTIFY_SOCKET`; `address` is empty if there is none."""
 

@@ -31,7 +31,7 @@ often only waits for that of the store, and a crash before it succeeds loses thi
 T = TypeVar("T")
 
 
-@define(eq=False)
+@define(eq=False, repr=False)
 class Verifier:
     """The task that verifies the files of one member."""
 
