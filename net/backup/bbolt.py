@@ -41,6 +41,11 @@ _BUCKET: Final = Struct("<QQ")
 _ELEMENT_BYTES: Final = 16
 _PAGE_BYTES_MIN, _PAGE_BYTES_MAX = 1 << 10, 1 << 16
 _HEIGHT_MAX: Final = 32
+_PADDED_SHARE: Final = 8
+"""A leaf takes further pairs, and pages, while more than an eighth of it would be padding.
+
+With a leaf for each page, values of 2 or 4 KiB would nearly double the file.
+"""
 _WAITING_BYTES: Final = 512 << 10
 """How much is written, and synced, at a time.
 
@@ -93,8 +98,8 @@ class Writer:
         values: list[bytes] = []
         size = _HEADER.size
         for key, value in pairs:
-            more = _ELEMENT_BYTES + len(key) + len(value)
-            if size + more > PAGE_BYTES and keys:
+            more, padding = _ELEMENT_BYTES + len(key) + len(value), -size % PAGE_BYTES
+            if more > padding and padding * _PADDED_SHARE <= size + padding:
                 branches.add(keys[0], self._leaf(keys, values, size, flags))
                 keys, values, size = [], [], _HEADER.size
             keys.append(key)

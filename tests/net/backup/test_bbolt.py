@@ -129,3 +129,10 @@ def test_a_value_that_looks_like_a_meta_is_only_a_value(tmp_path: Path, page_byt
     value = (plain[:at] + meta + struct.pack("<Q", bbolt._fnv(meta))).ljust(len(plain), b"v")
     path.write_bytes(data.replace(plain, value))
     assert read(path) == {b"a": [(b"k", value)]}
+
+
+@pytest.mark.parametrize("value_bytes", [300, 1400, 2100, 4100, 8200, 40_000])
+def test_at_most_an_eighth_of_the_leaves_is_padding(tmp_path: Path, value_bytes: int) -> None:
+    pairs = [(b"%017d" % number, bytes(value_bytes)) for number in range(2_000_000 // value_bytes)]
+    used = len(pairs) * (16 + 17 + value_bytes)
+    assert written(tmp_path / "file.db", {b"key": pairs}) < used * 8 / 7 + 12 * PAGE_BYTES
