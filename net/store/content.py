@@ -103,12 +103,10 @@ def _fact_faults(facts: Meta) -> Iterator[str]:
 
 def _change_faults(database: Database, reading: "_Reading", report: Progress) -> Iterator[str]:
     total = database.number("SELECT count(*) FROM change")
-    done = 0
-    for chunk in database.chunks("SELECT * FROM change ORDER BY number", _ROWS_A_STEP):
-        report("changes", done, total)
-        for row in chunk:
-            yield from reading.faults(row)
-        done += len(chunk)
+    for done, row in enumerate(database.each("SELECT * FROM change ORDER BY number")):
+        if done % _ROWS_A_STEP == 0:
+            report("changes", done, total)
+        yield from reading.faults(row)
     yield from reading.end_faults()
     report("changes", total, total)
 

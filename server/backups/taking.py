@@ -6,7 +6,6 @@ in a process of its own, as it does `net.backup.saving`, and for the same reason
     python -m server.backups.taking     reads an `Order` as a line of JSON, prints an `Outcome`
 """
 
-import hashlib
 import json
 import os
 import shutil
@@ -165,11 +164,8 @@ def _put_text(destination: Destination, text: str, name: str, scratch: str | Non
 
 
 def _compare(destination: Destination, path: str, name: str) -> None:
-    stored = hashlib.sha256()
-    for piece in destination.read(name):
-        stored.update(piece)
     with open(path, "rb") as file:
-        if hashlib.file_digest(file, "sha256").digest() != stored.digest():
+        if any(piece != file.read(len(piece)) for piece in destination.read(name)) or file.read(1):
             raise BackupError(f"{name} came back changed from its destination: check that storage")
 
 

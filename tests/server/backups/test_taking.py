@@ -118,14 +118,15 @@ def test_a_wrong_snapshot_is_not_stored_and_prunes_nothing(order, planted, words
     assert os.listdir(order.location.path) == [good]
 
 
-def test_a_copy_that_comes_back_changed_is_deleted(tmp_path):
-    class Truncating(Directory):
+@pytest.mark.parametrize("change", [lambda old: old[:10], lambda old: old + b"\0", bytes.upper])
+def test_a_copy_that_comes_back_changed_is_deleted(tmp_path, change):
+    class Changing(Directory):
         def put(self, path, name):
             super().put(path, name)
-            os.truncate(tmp_path / name, 10)
+            (tmp_path / name).write_bytes(change((tmp_path / name).read_bytes()))
 
     with pytest.raises(BackupError, match="came back changed"):
-        store_copy(Truncating(str(tmp_path)), __file__, "copy")
+        store_copy(Changing(str(tmp_path)), __file__, "copy")
     assert os.listdir(tmp_path) == []
 
 
