@@ -10,8 +10,11 @@ _DELETE_LEASE = "DELETE FROM lease WHERE id = ?"
 
 def write_rows(database: Database, batch: Batch) -> None:
     """Write all of a batch but its facts, inside the caller's transaction."""
+    # SQLite writes a page that it frees, too. If new rows take it at once, it is written only once.
+    first_new = batch.changes[0][0] if batch.changes else 0
+    change_rows.delete(database, [number for number in batch.dead if number < first_new])
     change_rows.insert(database, batch.changes)
-    change_rows.delete(database, batch.dead)
+    change_rows.delete(database, [number for number in batch.dead if number >= first_new])
     if batch.leases_put:
         database.run_each(_PUT_LEASE, batch.leases_put)
     if batch.leases_gone:

@@ -11,7 +11,7 @@ import pytest
 
 from net.disk import RealDisk
 from net.store.batch import Batch, Meta
-from net.store.connection import plain
+from net.store.connection import PAGE_SIZE, plain
 from net.store.errors import StoreError, StoreHeld
 from net.store.store import Store, retire
 from tests.support.stores import IDENTITY, History, filled, new_store, open_store, rows_of
@@ -349,3 +349,14 @@ def test_unmoved_bytes_are_what_a_checkpoint_has_to_do(tmp_path: Path) -> None:
         assert 0 < store.unmoved_bytes() < first
         store.checkpoint(truncate=True)
         assert (store.unmoved_bytes(), store.wal_bytes()) == (0, 0)
+
+
+def test_new_rows_take_the_pages_that_their_batch_frees(tmp_path: Path) -> None:
+    history = History()
+    with closing(new_store(str(tmp_path))) as store:
+        store.write(history.batch(*(history.put(b"key", value=bytes(4000)) for _ in range(100))))
+        store.checkpoint(truncate=True)
+        rows = [history.put(b"key", value=bytes(4000)) for _ in range(100)]
+        store.write(history.batch(*rows, dead=range(1, 103)))
+        assert [row[0] for row in rows_of(store)] == list(range(103, 201))
+        assert store.wal_used_bytes() < 60 * PAGE_SIZE
