@@ -712,7 +712,10 @@ class Store:
             if self._side is not None:
                 self._side.close()
                 self._side = None
-            self._database.close()
+            # SQLite tries a last checkpoint, in which a VFS that encrypts meets known damage again.
+            known = nullcontext() if self.damage is None else suppress(StoreDamaged)
+            with known, disk_errors(self.path):
+                self._database.close()
             if self._surface is not None:
                 self._surface.close()
             if self._vfs is None:

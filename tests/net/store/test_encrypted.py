@@ -245,3 +245,16 @@ def test_connections_beside_an_open_store_leave_no_descriptors_behind(
             opened = (each.resolve() for each in Path("/proc/self/fd").iterdir())
             counts.add(sum(each == Path(store.path) for each in opened))
     assert len(counts) == 1
+
+
+def test_a_store_whose_wal_was_found_damaged_can_be_closed(
+    disk: EncryptedDisk, tmp_path: Path
+) -> None:
+    """Its repair closes it. SQLite then tries a last checkpoint."""
+    store = filled(disk, tmp_path)
+    with open(store.path + "-ewal", "r+b") as wal:
+        wal.seek(-100, os.SEEK_END)
+        wal.write(bytes(50))
+    assert (store.checkpoint(), store.damage is None) == (0, False)
+    store.close()
+    assert tmp_path not in {each.resolve().parent for each in Path("/proc/self/fd").iterdir()}
