@@ -35,6 +35,7 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X(rows_of, 3)       \
   X(count_puts, 4)    \
   X(prefetch, 2)      \
+  X(sealed, 1)        \
   X(new, 2)
 
 // Named tuples: module, class, fields. The import fails if a class has other fields.
@@ -84,7 +85,8 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("net.http2.status", OK_TRAILERS)       \
   X("net.http2.status", RESPONSE_HEADERS)  \
   X("net.http2.stream", Head)              \
-  X("net.http2.stream", Stream)
+  X("net.http2.stream", Stream)            \
+  X("net.store.pages", sealed)
 
 #define NUMBERS(X)                             \
   X("core.model.codec", PACK_VERSION)          \
@@ -99,7 +101,8 @@ typedef enum { FAILED = -1, LEFT = 0, TAKEN = 1 } Took;
   X("net.http2.stream", CLOSED)                \
   X("net.http2.stream", FRESH)                 \
   X("net.http2.stream", STREAMING)             \
-  X("net.http2.stream", UNSENT)
+  X("net.http2.stream", UNSENT)                \
+  X("net.store.connection", PAGE_SIZE)
 
 #define ATTRIBUTES(X)                                                                            \
   X(_deadlines) X(_end) X(_framed) X(_handler) X(_inbound) X(_initial_window) X(_last_id)        \

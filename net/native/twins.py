@@ -40,6 +40,7 @@ HOMES: Final = {
     "rows_of": "net.event_loop.rows",
     "count_puts": "core.quotas.usual_counts",
     "prefetch": "core.model.prefetch",
+    "sealed": "net.store.pages",
     "new": "core.model.tuples",
 }
 """The module that defines the twin of each native function, under the same name."""

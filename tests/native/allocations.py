@@ -84,6 +84,7 @@ def usual_arguments(world: GrpcWorld) -> dict[str, Callable[[], tuple]]:
         "totals_of": lambda: ([*versions, None], LARGE),
         "sizes_of": lambda: ([None, *smallest_of(similar, alike, Rule())],),
         "crc32_of": lambda: (b"v" * 300, 1 << 20),
+        "sealed": lambda: (b"page" * 4096,),
         "versions_of": lambda: (ROWS,),
         "smallest_of": lambda: ([*similar, *ROWS], alike + [None] * len(ROWS), Rule()),
         "tombstones": lambda: ([b"key", b"other"], LARGE, LARGE),

@@ -28,7 +28,7 @@ from net.native.sources import FOLDER, source_hash
 from net.pb import rpc_pb2 as pb
 from net.transport.listen import PeerInfo
 from tests.native.allocations import fail_each_allocation
-from tests.native.checksums import compare_checksums
+from tests.native.checksums import compare_checksums, compare_seals
 from tests.native.deltas import compare_deltas, compare_shrinking
 from tests.native.lanes import compare_chunks
 from tests.native.rows import compare_rows
@@ -150,6 +150,7 @@ def main() -> int:
         compare_shrinking(Random(seed), 5)
         compare_rows(Random(seed), 10)
         compare_checksums(Random(seed), 100)
+        compare_seals(Random(seed), 5)
         compare_chunks(Random(seed), 2)
         if found := difference(seed):
             print(found)

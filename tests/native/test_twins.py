@@ -21,7 +21,7 @@ from net.native.sources import FOLDER, source_hash
 from net.pb import rpc_pb2 as pb
 from tests.core.model.test_codec import INT64, KEYS, commands, proposals, usual
 from tests.native.allocations import fail_each_allocation, usual_arguments
-from tests.native.checksums import compare_checksums
+from tests.native.checksums import compare_checksums, compare_seals
 from tests.native.fuzz import difference, sanitized
 from tests.native.users import enable_users
 from tests.support import http2_client as h2
@@ -119,6 +119,10 @@ def test_a_checksum_is_that_of_zlib() -> None:
     compare_checksums(Random(1), 1_000)
     for arguments in ((Random(1).randbytes(3 << 20), 7), (b"x" * 99, -1), (b"x" * 99, 1 << 70)):
         assert_equal("crc32_of", *arguments)
+
+
+def test_pages_get_the_same_checksums() -> None:
+    compare_seals(Random(1), 60)
 
 
 def test_every_native_function_has_a_twin() -> None:
