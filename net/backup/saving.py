@@ -24,6 +24,7 @@ from core.model.incremental import Steps
 from net.disk import Disk, DiskFull, RealDisk, keep_private
 from net.encryption.keys import keyring_from, keys_text
 from net.store import connection
+from net.store.children import python_environment as python_environment
 from net.store.encrypted_disk import keyring_of, vfs_of, with_keys
 from net.store.errors import StoreClosed, StoreDamaged, StoreError, disk_errors
 from net.store.seal import Backup
@@ -36,7 +37,6 @@ WAIT_S: Final = 0.05
 """How long a step waits at most: other jobs run in between."""
 _NICENESS: Final = 10
 _ENCRYPTED: Final = "encrypted"
-_ROOT: Final = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
 @frozen
@@ -95,23 +95,6 @@ def save_in_subprocess(store: Store, disk: Disk, path: str) -> Steps[Backup | Sa
     if store.is_closed and isinstance(result, SavingFailed):
         raise StoreClosed(store.path)
     return result
-
-
-def python_environment() -> dict[str, str]:
-    """Return the environment in which another Python process imports this build.
-
-    It does not import from the working directory, nor from where this process was told not to
-    (`python -I`, as the Debian package runs it).
-    """
-    environment = {
-        name: value
-        for name, value in os.environ.items()
-        if not (sys.flags.ignore_environment and name.startswith("PYTHON"))
-    }
-    if sys.flags.no_user_site:
-        environment["PYTHONNOUSERSITE"] = "1"
-    paths = os.pathsep.join(filter(None, (_ROOT, environment.get("PYTHONPATH"))))
-    return {**environment, "PYTHONPATH": paths, "PYTHONSAFEPATH": "1"}
 
 
 def _result(path: str, told: bytes) -> Backup | SavingFailed:

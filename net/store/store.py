@@ -47,9 +47,10 @@ from net.store import (
 )
 from net.store.batch import AuthRow, Batch, ChangeRow, Identity, Meta
 from net.store.batch_rows import write_rows
+from net.store.checkpoint_process import CheckpointProcess
 from net.store.connection import Database
 from net.store.content import StateFaults
-from net.store.encrypted_disk import plain_of
+from net.store.encrypted_disk import keyring_of, plain_of
 from net.store.encrypted_file import plain_bytes
 from net.store.errors import (
     StoreClosed,
@@ -109,6 +110,8 @@ class Store:
         self._wal = self.path + (files.ENCRYPTED_WAL if self._is_encrypted else "-wal")
         self._meta = facts
         self._side: Database | None = None
+        keyring = keyring_of(disk) if self._is_real and self._is_encrypted else None
+        self.checkpoint_process = None if keyring is None else CheckpointProcess(self.path, keyring)
         self._checkpointing = threading.Lock()
         self._is_closed = False
         self._frames = Frames()
@@ -434,7 +437,10 @@ class Store:
             self._wal_limit_bytes = shortened(self.wal_bytes())
         checkpointer = self._checkpointer(truncate=truncate)
         with nullcontext() if self._hold is None else self._hold.moving(self._frames, truncate):
-            frames, moved = checkpointer.checkpoint(truncate=truncate)
+            if truncate or (process := self.checkpoint_process) is None:
+                frames, moved = checkpointer.checkpoint(truncate=truncate)
+            else:
+                frames, moved = process.checkpoint(checkpointer, self._frames.unmoved)
             self._frames.checkpointed(frames, moved)
         if frames == moved:
             self._found_wal = False
@@ -702,6 +708,8 @@ class Store:
         write them without checksums.
         """
         with self._checkpointing, suppress(DiskFull), disk_errors(self.path):
+            if self.checkpoint_process is not None:
+                self.checkpoint_process.close()
             self._unpin()
             self._committed()
             if self._hold is not None and not self._is_closed:

@@ -21,11 +21,11 @@ from attrs import asdict
 
 from core.management.commands import delete, insert
 from core.management.tables import Backup
-from net.backup.saving import python_environment
 from net.encryption.keys import keys_text
 from net.event_loop.driver import Driver
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger
+from net.store.children import python_environment
 from net.store.encrypted_disk import keyring_of
 from net.store.errors import StoreDamaged
 from server.archive.archiver import Archiver

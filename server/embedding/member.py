@@ -13,7 +13,7 @@ from contextlib import suppress
 from types import TracebackType
 from typing import Any, Final, Self
 
-from net.backup.saving import python_environment
+from net.store.children import python_environment
 from server.embedding.configuration import Configuration
 
 _READY_S: Final = 60.0

@@ -17,9 +17,9 @@ from typing import Final
 
 import attrs
 
-from net.backup.saving import python_environment
 from net.disk import Disk
 from net.encryption.keys import keys_text
+from net.store.children import python_environment
 from net.store.encrypted_disk import keyring_of
 from net.store.errors import StoreError
 from net.transport.http1 import Http1Response

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -152,7 +153,14 @@ class Server:
 
     @property
     def pids(self) -> str:
-        return str(self.pid)
+        """The server and its children, such as the process for an encrypted store's checkpoints."""
+        pids = [str(self.pid)]
+        for name in filter(str.isdigit, os.listdir("/proc")):
+            with suppress(OSError):  # The process has ended.
+                parent = Path(f"/proc/{name}/stat").read_bytes().rpartition(b")")[2].split()[1]
+                if int(parent) == self.pid:
+                    pids.append(name)
+        return ",".join(pids)
 
     def has_ended(self) -> bool:
         """Return whether the process has ended."""

@@ -10,7 +10,7 @@ from tests.support.sources import CHECKOUT
 MEMBER = f"""
 import subprocess, sys
 sys.path.insert(0, {str(CHECKOUT)!r})
-from net.backup.saving import python_environment
+from net.store.children import python_environment
 child = "import json, sys; print(sys.flags.no_user_site)"
 subprocess.run([sys.executable, "-c", child], env=python_environment(), check=True)
 """

@@ -10,7 +10,7 @@ from itertools import chain, repeat
 import attrs
 import pytest
 
-from net.backup.saving import python_environment
+from net.store.children import python_environment
 from server.configuration.memory import MemoryUse
 from server.http.queries import Query, answer_to
 from server.management import sql_limits, sql_process
