@@ -143,6 +143,7 @@ class Kubectl:
     def __init__(self, binary: str, server: ApiServer, home: Path) -> None:
         self._binary = binary
         self._environment = {
+            "GOGC": os.environ.get("GOGC", "100"),
             "HOME": str(home),
             "KUBECONFIG": str(server.kubeconfig),
             "PATH": os.environ["PATH"],

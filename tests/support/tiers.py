@@ -18,17 +18,7 @@ from typing import Any
 
 import pytest
 
-FIRST = (
-    "tests/operators/", "tests/sim/test_bugs_quick.py", "tests/native/test_digests.py",
-    "tests/bugs/", "tests/crash/test_power_loss.py", "tests/sim/check/", "tests/sim/runs/",
-    "tests/core/", "tests/net/journal/", "tests/sim/fuzzers/",
-    "tests/kube/", "tests/entrances/", "tests/etcdctl/", "tests/mutation/", "tests/crash/",
-    "tests/cluster/", "tests/released/", "tests/jepsen/", "tests/server/", "tests/outside/",
-    "tests/moving/", "tests/differential/", "tests/sim/",
-)  # fmt: skip
-"""A file runs in one process. Long files start first, so that all processes end together.
-
-The operators' cases take the whole machine, so files without time limits run beside them."""
+from tests.support.lanes import LaneScheduling
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -37,19 +27,28 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--guest", action="store_true", help="run the release check, in qemu")
 
 
+@pytest.fixture(scope="session")
+def slow(pytestconfig: pytest.Config) -> bool:
+    """Whether --slow is given, for a test that sums up its repetitions and runs fewer in CI."""
+    return bool(pytestconfig.getoption("--slow"))
+
+
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """The suite runs on up to four cores. Named tests run in one process, or in `-n`.
 
-    The full run has one process more: many of its tests wait for the timers of real members.
+    The full run has up to two processes more: many of its tests wait for the timers of members.
     """
     if config.getoption("file_or_dir", None):
         return 0
-    return min(4, len(os.sched_getaffinity(0))) + config.getoption("--full")
+    cores = min(4, len(os.sched_getaffinity(0)))
+    return cores + min(2, cores) * config.getoption("--full")
+
+
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LaneScheduling | None:
+    return LaneScheduling(config, log) if config.getoption("dist") == "loadfile" else None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if not config.option.file_or_dir:
-        items.sort(key=_rank)
     if config.getoption("--slow"):
         return
     if not config.getoption("--full") and not config.option.file_or_dir:
@@ -80,7 +79,3 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
 
 def _is_quick(item: pytest.Item) -> bool:
     return not (item.get_closest_marker("full") or item.get_closest_marker("slow"))
-
-
-def _rank(item: pytest.Item) -> int:
-    return next((at for at, path in enumerate(FIRST) if item.nodeid.startswith(path)), len(FIRST))
