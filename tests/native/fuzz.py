@@ -38,7 +38,7 @@ from tests.support import http2_client as h2
 from tests.support.grpc_world import LEASE, GrpcWorld
 
 FLAGS = (
-    "-O1", "-g", "-fPIC", "-shared", "-Wall", "-Wextra", "-Wconversion", "-Werror",
+    "-O1", "-g1", "-fPIC", "-shared", "-Wall", "-Wextra", "-Wconversion", "-Werror",
     "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
 )  # fmt: skip
 

@@ -6,6 +6,7 @@ Nothing here knows the codec. `Recorder` is a handler that writes down what it i
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from struct import Struct
 from typing import NamedTuple
 
@@ -60,6 +61,7 @@ def literal(name: bytes, value: bytes, *, huffman: bool = True, first: int = 0) 
     return bytes((first,)) + _string(name, huffman) + _string(value, huffman)
 
 
+@lru_cache(maxsize=256)
 def _string(value: bytes, huffman: bool) -> bytes:
     coded = _huffman.encode(value) if huffman else value
     mask = 0x80 if huffman else 0

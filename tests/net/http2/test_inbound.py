@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import zlib
 
 import pytest
 from hypothesis import given, settings, strategies as st
@@ -273,10 +274,16 @@ def test_what_cannot_be_inflated_fails(
     assert text in found[1]
 
 
+def gzipped_zeros(megabytes: int) -> bytes:
+    """Return one gzip member; run-length coding packs zeros as well as level 9, and sooner."""
+    packer, zeros = zlib.compressobj(wbits=31, strategy=zlib.Z_RLE), bytes(1_000_000)
+    return b"".join(packer.compress(zeros) for _ in range(megabytes)) + packer.flush()
+
+
 @pytest.mark.full
 def test_a_gzip_bomb_is_not_inflated_beyond_the_limit() -> None:
     peer = Peer()
-    bomb = gzip.compress(b"\0" * 500_000_000, 9)
+    bomb = gzipped_zeros(500)
     peer.say(headers(3, block(extra=GZIP)))
     for piece in cut(prefixed(bomb, flag=1)):
         peer.say(frame(DATA, 0, 3, piece))

@@ -30,8 +30,8 @@ def requests() -> Iterator[Message]:
         for service in (pb.DESCRIPTOR.services_by_name[name] for name in SERVICES)
         for method in service.methods
     }
-    for workload in WORKLOADS:
-        for seed in (1, 2, 3):
+    for seed in (1, 2, 3):
+        for workload in WORKLOADS:
             for call in played(workload, seed).history.calls:
                 if not isinstance(call.op, Admin):
                     path, data = words.request(call.op)
@@ -73,8 +73,12 @@ def test_every_field_of_a_request_is_used_or_has_a_reason() -> None:
         for method in pb.DESCRIPTOR.services_by_name[service].methods
         for name in known(method.input_type, seen)
     }
-    sent = {name for message in requests() for name in used(message)}
-    assert sorted(wanted - sent) == sorted(UNUSED)
+    unused = set(wanted)
+    for message in requests():
+        unused.difference_update(used(message))
+        if not unused:
+            break
+    assert sorted(unused) == sorted(UNUSED)
     assert "etcdserverpb.RangeRequest.sort_order=DESCEND" in wanted
 
 
