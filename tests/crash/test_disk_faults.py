@@ -129,8 +129,8 @@ def summed(runs: list[Counts]) -> Counts:
     return total
 
 
-def test_a_full_disk_refuses_writes_and_loses_none() -> None:
-    total = summed([full_run(seed) for seed in range(60)])
+def test_a_full_disk_refuses_writes_and_loses_none(slow: bool) -> None:
+    total = summed([full_run(seed) for seed in range(60 if slow else 30)])
     assert min(total.refusals, total.power_losses, total.kills) > 0
 
 

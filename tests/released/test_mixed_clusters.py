@@ -18,12 +18,13 @@ import pytest
 
 from server.version import TRINE_BUILD
 from tests.cluster.test_leader_faults import MEBIBYTES, passed
-from tests.cluster.trial import under_load
+from tests.cluster.trial import CLIENTS, under_load
 from tests.released.checkout import COMMITS, PREVIOUS, AbsentError, lay_out
 from tests.released.observing import hash_of
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
 from tests.support.members import CHECKOUT, Member
+from tests.support.samples import sample
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.full
@@ -42,10 +43,12 @@ def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
         pytest.skip(str(error))
 
 
+@pytest.mark.parametrize("clients", sample([4, CLIENTS], in_ci=1))
 def test_members_are_upgraded_one_by_one_and_back_before_the_last(
-    released: Path, tmp_path: Path
+    released: Path, tmp_path: Path, clients: int
 ) -> None:
-    with under_load(tmp_path, 3, seed=6, checkouts=(released, TODAY, released)) as trial:
+    checkouts = (released, TODAY, released)
+    with under_load(tmp_path, 3, seed=6, clients=clients, checkouts=checkouts) as trial:
         trial.kill_leader()
         trial.restart(2, TODAY)
         trial.kill_leader()

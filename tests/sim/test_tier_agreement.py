@@ -36,6 +36,7 @@ from sim.histories.ops import Json
 from sim.plans.plan import Item, Plan
 from sim.planted import BUGS
 from sim.runs.run import LAST_ITEMS_MS
+from tests.support.samples import sample
 
 ONE_TIER_ONLY: Final = {
     "syncs_do_nothing": (2, "it patches the simulated disk's sync; tier 1 has no files"),
@@ -276,8 +277,9 @@ def disagreements(every: Sequence[Compared]) -> list[str]:
 
 
 @pytest.mark.full
-def test_bugs_of_every_check_are_judged_the_same_in_both_tiers(tmp_path: Path) -> None:
-    plans = [planted_plan(name, number) for name in QUICK_BUGS for number in (0, 1)]
+@pytest.mark.parametrize("number", sample([0, 1], in_ci=1))
+def test_bugs_of_every_check_are_judged_the_same_in_both_tiers(tmp_path: Path, number: int) -> None:
+    plans = [planted_plan(name, number) for name in QUICK_BUGS]
     assert disagreements(compared(plans, tmp_path, jobs=1)) == []
 
 

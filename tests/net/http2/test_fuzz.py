@@ -1,6 +1,6 @@
 """Structure-aware fuzzing: no input raises an exception, and all counters stay consistent.
 
-80,000 frames by default, 250,000 with --slow; TRINE_FUZZ_FRAMES asks for more.
+40,000 frames by default, 250,000 with --slow; TRINE_FUZZ_FRAMES asks for more.
 """
 
 from __future__ import annotations
@@ -83,8 +83,8 @@ def check(connection: Connection[str]) -> None:
         assert not streams
 
 
-def test_no_conversation_breaks_the_codec(request: pytest.FixtureRequest) -> None:
-    frames = FRAMES or (250_000 if request.config.getoption("--slow") else 80_000)
+def test_no_conversation_breaks_the_codec(slow: bool) -> None:
+    frames = FRAMES or (250_000 if slow else 40_000)
     reasons: set[str] = set()
     seed = fed = 0
     while fed < frames:

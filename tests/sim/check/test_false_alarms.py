@@ -11,11 +11,12 @@ from sim.histories.history import Event, History, Seen, Watcher, WatchSpec
 from sim.histories.history_file import history_of, lines_of
 from sim.workloads.catalogue import WORKLOADS
 from tests.support.long_histories import long_history
+from tests.support.samples import sample
 from tests.support.single_copy import play
 
 SHAPES = {"bulk": {"operations": 80, "clients": 4}}
 """Options as batches draw them: without a log, many writes of a hundred keys are undecided."""
-PLAYED = [(name, seed) for name in sorted(WORKLOADS) for seed in range(2)]
+SEEDS = sample(range(2), in_ci=1)
 
 
 def accused(history: History) -> list[Verdict]:
@@ -39,7 +40,8 @@ def watched(history: History) -> History:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("workload", "seed"), PLAYED)
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("workload", sorted(WORKLOADS))
 def test_what_a_perfect_copy_did_is_sound(workload: str, seed: int) -> None:
     plan = make_plan(seed, {"workload": workload, **SHAPES.get(workload, {})})
     history = play(plan, lost=5, refused=5, breaks_ms=3000).history
@@ -50,7 +52,8 @@ def test_what_a_perfect_copy_did_is_sound(workload: str, seed: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("workload", "seed"), PLAYED)
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("workload", sorted(WORKLOADS))
 def test_a_perfect_copys_history_passes_with_a_watch_instead_of_a_log(
     workload: str, seed: int
 ) -> None:

@@ -24,12 +24,15 @@ FEWER = (
     "starts",
     "archive",
 )
+COSTLY = ("store", "journal", "watches", "raft", "keys", "quotas", "undo", "users", "requests")
+"""A seed of these takes over 0.1 s, so they run all their seeds only with --slow."""
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", FUZZERS)
-def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name):
-    runs = [fuzz(name, seed) for seed in range(5 if name in FEWER else 20)]
+def test_a_fuzzer_passes_and_a_seed_repeats_its_steps(name, slow):
+    seeds = 5 if name in FEWER else 8 if name in COSTLY and not slow else 20
+    runs = [fuzz(name, seed) for seed in range(seeds)]
     assert [each.broken for each in runs] == [""] * len(runs)
     assert runs[3].lines() == fuzz(name, 3).lines() != runs[4].lines()
 

@@ -17,8 +17,8 @@ def tortured(seeds: range) -> Tally:
 
 
 @pytest.mark.full
-def test_whole_members_lose_nothing_whenever_they_end() -> None:
-    total = tortured(range(12))
+def test_whole_members_lose_nothing_whenever_they_end(slow: bool) -> None:
+    total = tortured(range(12 if slow else 6))
     assert total.checked == total.acknowledged
     assert min(total.power_losses, total.at_points, total.kills, total.unknown_kept) > 0
 
