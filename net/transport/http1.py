@@ -2,10 +2,11 @@
 
 It is built on h11 and has the interface of the HTTP/2 codec, so that the reactor treats both
 alike. Requests are handled one at a time: a pipelined request waits for the answer before it, and
-beyond `PIPELINED_BYTES_MAX` the reactor reads no more until then. A request is handled in one of
-two ways: whole, with a header of at most `HEADER_BYTES_MAX` and a body of at most `BODY_BYTES_MAX`;
-or as an `Http1Exchange`, which takes its body and writes its answer in pieces. Error texts are
-those of Go's net/http, which clients and probes of etcd parse.
+beyond `PIPELINED_BYTES_MAX` the reactor reads no more until then. It also waits while the client
+leaves more than `UNREAD_BYTES_MAX` of answers unread. A request is handled in one of two ways:
+whole, with a header of at most `HEADER_BYTES_MAX` and a body of at most `BODY_BYTES_MAX`; or as an
+`Http1Exchange`, which takes its body and writes its answer in pieces. Error texts are those of Go's
+net/http, which clients and probes of etcd parse.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ Ts = TypeVarTuple("Ts")
 HEADER_BYTES_MAX: Final = 16 << 10
 BODY_BYTES_MAX: Final = 2 << 20
 PIPELINED_BYTES_MAX: Final = 64 << 10
+UNREAD_BYTES_MAX: Final = 1 << 20
 REQUEST_MS_MAX: Final = 30_000
 """Time limit from the first byte of a request to its last."""
 IDLE_MS_MAX: Final = 300_000
@@ -245,6 +247,8 @@ class Http1Connection:
         self._is_draining = False
         self._has_ended = False
         """Whether the client has closed its sending side."""
+        self._awaits_reader = False
+        """Whether the next request waits until the client has read earlier answers."""
         self.pending_bytes = 0
         self.closing = False
         self.has_more = False
@@ -254,8 +258,8 @@ class Http1Connection:
 
     @property
     def is_paused(self) -> bool:
-        """Whether to read nothing until the request under way is answered."""
-        return self._held_bytes > PIPELINED_BYTES_MAX and not self.closing
+        """Whether to read nothing until the request under way is answered, or answers are read."""
+        return (self._awaits_reader or self._held_bytes > PIPELINED_BYTES_MAX) and not self.closing
 
     def feed(self, data: bytes, now_ms: int) -> None:
         """Take received bytes, and handle the requests that they complete."""
@@ -277,7 +281,7 @@ class Http1Connection:
             return
         self._h11.receive_data(b"")
         self._has_ended = True
-        if self._awaited is None and self._exchange is None:
+        if self._awaited is None and self._exchange is None and not self._awaits_reader:
             self._end("closed by the client")
         else:
             self._answer_after_end()
@@ -294,6 +298,9 @@ class Http1Connection:
             pieces.append(piece)
             room -= len(piece)
         self.pending_bytes -= limit - room
+        if self._awaits_reader and self.pending_bytes <= UNREAD_BYTES_MAX and not self.closing:
+            self._awaits_reader, self.has_more = False, True
+            self._touched(self)
         return b"".join(pieces)
 
     def drain(self, now_ms: int) -> None:
@@ -344,8 +351,14 @@ class Http1Connection:
 
     @property
     def _is_held(self) -> bool:
-        """Whether received bytes belong to requests behind the one under way."""
-        return self._request is not None and self._h11.their_state is not h11.SEND_BODY
+        """Whether received bytes belong to requests that wait behind an earlier one."""
+        is_under_way = self._request is not None and self._h11.their_state is not h11.SEND_BODY
+        return is_under_way or self._awaits_reader
+
+    @property
+    def _is_between_requests(self) -> bool:
+        """Whether the last request is answered, and bytes of a further one have arrived."""
+        return self._h11.their_state is h11.IDLE and bool(self._h11.trailing_data[0])
 
     def _advance(self) -> None:
         """Handle requests until more bytes or an answer are needed, or enough were begun."""
@@ -356,6 +369,9 @@ class Http1Connection:
         while not self.closing and self._awaited is None:
             if begun == REQUESTS_PER_FEED:
                 self.has_more = True
+                break
+            if self.pending_bytes > UNREAD_BYTES_MAX and self._is_between_requests:
+                self._awaits_reader = True
                 break
             try:
                 event = self._h11.next_event()

@@ -513,6 +513,8 @@ class Reactor:
                 if sent_bytes >= SEND_BYTES_MAX:
                     connection.unsent = unsent
                     self._again[connection] = None
+                    if isinstance(codec, Http1Connection):
+                        self._show_interest(connection)
                     return
         except OSError as error:
             self._lost(connection, str(error))

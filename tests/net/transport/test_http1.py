@@ -404,3 +404,14 @@ def test_a_malformed_body_ends_an_answer_that_has_begun() -> None:
     told.writer.begin(Http1Response(200, content_type="application/json"))
     assert client.says(b"nonsense\r\n") == HEAD
     assert (client.connection.closing, told.events) == (True, ["start", "lost"])
+
+
+def test_the_end_of_the_client_leaves_the_requests_that_wait_for_it_to_read() -> None:
+    client = Client(Http1Response(200, bytes(2 << 20)))
+    client.connection.feed(GET * 2, NOW_MS)
+    client.connection.eof()
+    assert (len(client.requests), client.connection.closing) == (1, False)
+    client.hears()
+    assert (client.touched, client.connection.has_more) == (1, True)
+    assert client.says(b"").count(b"200 OK") == 1
+    assert client.connection.closing

@@ -7,7 +7,7 @@ from hypothesis import settings, strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from net.transport.deadline_scan import SWEEP_CONNECTIONS, SWEEP_MS
-from net.transport.http1 import Http1Response
+from net.transport.http1 import Http1Pending, Http1Response
 from net.transport.listen import PeerInfo, Role
 from net.transport.reactor import (
     LINGER_BYTES_MAX,
@@ -293,6 +293,44 @@ def test_a_half_closed_http_client_still_gets_its_answer() -> None:
     stage.settle()
     assert link.sent.endswith(b"at last")
     assert link.is_closed
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_pipelined_requests_wait_until_the_client_reads_its_answers(is_late, monkeypatch) -> None:
+    stage, answer = Stage(), Http1Response(200, bytes(OUTPUT_BYTES_MAX * 3 // 4))
+    asked: list[Http1Pending] = []
+
+    def http1(*_: object) -> Http1Response | Http1Pending:
+        asked.append(Http1Pending())
+        return asked[-1] if is_late else answer
+
+    def answer_all() -> None:
+        stage.settle()
+        while is_late and asked[-1] not in answered:
+            answered.append(asked[-1])
+            asked[-1].answer(answer)
+            stage.settle()
+
+    answered: list[Http1Pending] = []
+    monkeypatch.setattr(stage.application, "http1", http1)
+    link = stage.sockets.connect()
+    link.room = 0
+    link.inbox.extend((GET % b"/" * 5, GET % b"/", b""))
+    answer_all()
+    assert (len(asked), link.interest) == (2, WRITE)
+    link.room = 1 << 30
+    answer_all()
+    assert (link.sent.count(b"200 OK"), link.is_closed) == (6, True)
+
+
+def test_a_client_that_reads_fast_cannot_queue_requests_without_limit(monkeypatch) -> None:
+    stage, answer = Stage(), Http1Response(200, bytes(4 * SEND_BYTES_MAX))
+    monkeypatch.setattr(stage.application, "http1", lambda *_: answer)
+    link = stage.sockets.connect()
+    link.inbox.extend([GET % b"/" * 10] * 10)
+    for _ in range(10):
+        stage.reactor.turn(0.0)
+    assert len(link.inbox) == 9
 
 
 def test_a_lost_http_client_no_longer_wants_its_answer() -> None:
