@@ -72,9 +72,14 @@ class Queries:
         self._answer_all(self.pending.ready(given.round, given.log_index, applied_index))
 
     def on_read_lost(self, given: ReadLost) -> None:
-        """Fail the reads of a round that no quorum has confirmed, but for those about leases."""
+        """Fail the reads of a round that no quorum has confirmed, but for those about leases.
+
+        Those wait for the next leader, unless no timeout would end the wait: a member without peers
+        does not lead while its disk has no room for a term.
+        """
+        may_wait = bool(self._node.config.request_timeout_ms)
         for asked in self.pending.lose(given.round):
-            if not is_for_leader(asked.query):
+            if not (may_wait and is_for_leader(asked.query)):
                 self._effects.append(Reply(asked.token, LEADER_CHANGED))
             elif self._node.leader or self._node.leading_term:
                 self.on_query(asked)

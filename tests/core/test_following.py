@@ -170,6 +170,13 @@ def test_a_query_about_a_lease_outlasts_the_election_and_the_deposition_of_its_m
     assert asked[1:] == (6, LeaseTimeToLive(9))
 
 
+def test_a_member_without_timeouts_does_not_hold_a_query_that_it_cannot_answer() -> None:
+    node = Node(State(), evolve(CONFIG, request_timeout_ms=0, election_timeout_ms=0))
+    node.step(QueryReceived("client", LeaseKeepAlive(9)))
+    (read,) = node.begin_reads()
+    assert replies(node.step(ReadLost(read.round))) == [("client", LEADER_CHANGED)]
+
+
 def test_only_a_leader_answers_other_members_and_after_a_round() -> None:
     node = Node(State(), CONFIG)
     commit(node, 1, LeaseGrant(9, 10))
