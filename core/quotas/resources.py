@@ -48,6 +48,8 @@ _REGISTRY = b"registry"
 """The usual last segment of an `--etcd-prefix`."""
 _TENANT_AND_NAME = 2
 """Segments between a root and the objects of a tenant below it, at least."""
+_ANY_TENANT = b"_/"
+"""A segment that reads as no resource and no API group."""
 _LABEL_BYTES = b"abcdefghijklmnopqrstuvwxyz0123456789-"
 
 
@@ -78,12 +80,21 @@ class Resource(NamedTuple):
         vital_bytes = len(_vital_prefix(directory))
         if not self.name or directory.count(b"/", len(self.root), vital_bytes) < _TENANT_AND_NAME:
             return own
+        if vital_bytes == len(directory) and self._is_tenants_namespace(directory):
+            return own
         namespaces_max = int(self.name == "leases" or not self.is_vital)
         if directory.count(b"/", len(self.prefix)) > namespaces_max:
             return range(vital_bytes)  # No object of this resource lies so deep.
         if self.is_vital or self.root.endswith(b"/registry/"):
             return own
         return range(len(self.root) + 1, vital_bytes)
+
+    def _is_tenants_namespace(self, directory: bytes) -> bool:
+        """Whether a directory is a namespace, if the segment below the root names a tenant."""
+        below = directory[len(self.root) :].partition(b"/")[2]
+        renamed = self.root + _ANY_TENANT + below
+        inner = resource_of(renamed)
+        return bool(inner.name) and renamed.count(b"/", len(inner.prefix)) == 1
 
 
 def resource_of(key: bytes) -> Resource:

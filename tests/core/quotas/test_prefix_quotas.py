@@ -136,6 +136,10 @@ def test_a_tenant_with_the_name_of_a_resource_is_not_starved(root, is_own_limit)
         ("", "/registry/configmaps/minions/", False),
         ("/t/a/", "/t/a/configmaps/minions/", False),
         ("/t/a/leases/", "/t/a/leases/minions/", False),
+        ("/t/a.io/", "/t/a.io/configmaps/minions/", False),
+        ("/t/jobs/", "/t/jobs/configmaps/namespaces/", False),
+        ("/t/", "/t/jobs/b.io/widgets/masterleases/", False),
+        ("/t/jobs/", "/t/jobs/registry/services/specs/minions/", False),
     ],
 )
 def test_only_a_limit_on_them_refuses_leases_and_no_namespace_escapes_its_tenants_limit(
