@@ -10,7 +10,7 @@ closes its connection: as the last one, that would write to the files of a membe
 
     python -P -m net.store.checkpoint_process STORE
 
-It reads the keys as a line of JSON, and prints an empty line once the store is open. Then it
+It reads the keys as a line of JSON, and prints `ready` once the store is open. Then it
 answers each line with a checkpoint, and prints the result or SQLite's error as a line of JSON.
 """
 
@@ -44,6 +44,9 @@ BUSY_S: Final = 2.0
 hundredth of the loop's time, which is not worth the memory of a process."""
 RETRY_S: Final = 60.0
 """After a process has failed, the next one starts no sooner."""
+_READY: Final = "ready"
+_WATCH_MS: Final = 500
+"""How often a wait for an answer looks whether a signal has stopped the process."""
 
 
 class Stage(Enum):
@@ -108,7 +111,7 @@ class CheckpointProcess:
 
     def _ready_child(self) -> "_Child | None":
         if self.stage is Stage.STARTING and self._child is not None and self._child.has_spoken():
-            if self._child.receive() is not None and self._has_same_files():
+            if self._child.receive() == _READY.encode() and self._has_same_files():
                 self.stage = Stage.READY
             else:
                 self._give_up()
@@ -148,14 +151,27 @@ class _Child:
 
     def has_spoken(self) -> bool:
         """Whether `receive` would return at once."""
-        poll = select.poll()
-        poll.register(self._output, select.POLLIN)
-        return bool(poll.poll(0))
+        return self._is_readable(0) or self._is_stopped()
 
     def receive(self) -> bytes | None:
-        """Wait for the next line; return None if the process has ended."""
-        line = self._output.readline()
-        return line if line.endswith(b"\n") else None
+        """Wait for the next line; return None if the process has ended, or is stopped."""
+        while not self._is_stopped():
+            if self._is_readable(_WATCH_MS):
+                line = self._output.readline()
+                return line[:-1] if line.endswith(b"\n") else None
+        return None
+
+    def _is_readable(self, wait_ms: int) -> bool:
+        poll = select.poll()
+        poll.register(self._output, select.POLLIN)
+        return bool(poll.poll(wait_ms))
+
+    def _is_stopped(self) -> bool:
+        options = os.WSTOPPED | os.WNOHANG | os.WNOWAIT
+        try:
+            return os.waitid(os.P_PID, self.process.pid, options) is not None
+        except ChildProcessError:  # It has ended.
+            return False
 
 
 def _files_of(path: str) -> list[tuple[int, int]]:
@@ -205,7 +221,7 @@ def _serve(path: str) -> None:
     database = connection.checkpointer(path, vfs_of(disk))
     atexit.register(_exit_without_closing, database)
     database.run("SELECT count(*) FROM sqlite_schema")  # Opens the WAL and the -shm.
-    _tell("")
+    _tell(_READY)
     while sys.stdin.readline():
         _tell(_answer(database))
 

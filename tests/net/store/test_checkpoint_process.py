@@ -136,6 +136,25 @@ def test_a_checkpoint_that_was_cut_short_is_repeated_and_a_later_one_starts_a_pr
     assert check(str(tmp_path), disk=owner.disk) == []
 
 
+def test_a_stopped_process_is_ended_and_holds_up_no_checkpoint(owner: Owner) -> None:
+    owner.make_ready()
+    pid = owner.process.pid
+    has_ended = ending(pid)
+    os.kill(pid, signal.SIGSTOP)
+    os.waitid(os.P_PID, pid, os.WSTOPPED | os.WNOWAIT)
+    assert owner.move(LARGE) is Stage.ABSENT
+    assert has_ended()
+
+
+def test_a_process_that_prints_something_else_is_not_used(
+    owner: Owner, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "sitecustomize.py").write_text("print(flush=True)")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    owner.await_start()
+    assert owner.move() is Stage.ABSENT
+
+
 def test_damage_that_the_process_finds_condemns_the_store(owner: Owner) -> None:
     owner.make_ready()
     owner.write(LARGE)
