@@ -7,8 +7,8 @@ caller deletes them.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Sequence
-from itertools import chain, compress, islice
-from operator import attrgetter, itemgetter
+from itertools import chain, compress, islice, repeat
+from operator import attrgetter, is_, itemgetter
 
 from attrs import frozen
 
@@ -47,6 +47,7 @@ _row_number_and_sub = itemgetter(0, 2)
 _number = attrgetter("number")
 _put_number = attrgetter("version")
 _lease = attrgetter("lease")
+_value_size = attrgetter("value_size")
 
 
 @frozen
@@ -145,6 +146,8 @@ class _Loader:
         self._special: dict[bytes, None] = {}
         """Keys whose newest version may be a tombstone, or have a lease."""
         self._has_deltas = False
+        self._skipped = 0
+        """How many more chunks stay whole, after one whose deltas saved little."""
 
     def take(self, rows: Sequence[Row]) -> None:
         """Process one chunk, column by column: row by row costs three times as much."""
@@ -180,12 +183,21 @@ class _Loader:
         Most rows are then old versions. It costs least to make their deltas at once, while the
         bytes are in the processor's cache, and to restore the few that turn out to be live.
         """
-        if self._bytes <= superseded.RULE.loaded_bytes:
+        rule = superseded.RULE
+        if self._bytes <= rule.loaded_bytes:
+            return versions_of(rows)
+        if self._skipped:
+            self._skipped -= 1
             return versions_of(rows)
         self._has_deltas = True
         earlier = list(map(self._newest.get, keys))
         prefetch(earlier, 1)
-        return smallest_of(rows, earlier, superseded.RULE)
+        versions = smallest_of(rows, earlier, rule)
+        sizes = list(map(_value_size, versions))
+        saved = sum(compress(sizes, map(is_, map(type, versions), repeat(DeltaVersion))))
+        if 100 * saved < rule.saved_percent_min * sum(compress(sizes, earlier)):
+            self._skipped = rule.skipped_slices
+        return versions
 
     def _make_newest(self, keys: list[bytes], versions: list[Version]) -> list[Version | None]:
         """Make each version the newest of its key; return what each replaces."""

@@ -89,7 +89,7 @@ class ImagesFuzzer(StateFuzzer):
         # Values of any size become deltas, from the first old version on or some way later.
         rule = superseded.Rule(
             loaded_bytes=len(rows) % 3 * 1_000, slice_bytes=7, value_bytes_min=1, match_bytes=2,
-            percent_max=400,
+            percent_max=400, skipped_slices=len(rows) % 2,
         )  # fmt: skip
         with swapped(superseded, "RULE", rule):
             state, dead = IncrementalJob(steps).whole()

@@ -8,11 +8,12 @@ import pytest
 from core.events.inputs import Ticked
 from core.model.limits import VERSION_COST_BYTES
 from core.model.operations import Compact, DeleteRange, Put, Txn
-from core.mvcc import superseded
+from core.mvcc import loading, superseded
 from core.mvcc.compaction import is_scrubbed, scrub_step
 from core.mvcc.delta import delta_of, restored
 from core.mvcc.invariants import check
 from core.mvcc.loading import Facts, load
+from core.mvcc.row_versions import smallest_of
 from core.mvcc.state import State
 from core.mvcc.superseded import DeltaVersion, Rule
 from tests.support.edits import edited, similar_pair
@@ -132,6 +133,21 @@ def test_a_start_keeps_no_second_whole_copy_of_keys_with_one_old_version(
     # The first old version is read before there is a history.
     bases = [older[0][8] for older in loaded.index.history.values()][1:]
     assert list(map(id, bases)) == [id(each.framed) for each in loaded.index.live.values()][1:]
+
+
+def test_a_start_seldom_tries_deltas_of_unrelated_values(monkeypatch: pytest.MonkeyPatch) -> None:
+    chance, state, tried = Random(1), State(), []
+    for n in range(400):
+        do(state, Put(b"%d" % (n % 10), chance.randbytes(300) if n < 300 else bytes(300)))
+
+    def noted(rows, earlier, rule):
+        tried.append(rows[0][0] // 10)
+        return smallest_of(rows, earlier, rule)
+
+    monkeypatch.setattr(superseded, "RULE", Rule(loaded_bytes=0))
+    monkeypatch.setattr(loading, "smallest_of", noted)
+    reloaded(state, 10)
+    assert tried == [2, 18, 34, 35, 36, 37, 38, 39]
 
 
 def test_unrelated_values_stay_whole_and_are_tried_seldom() -> None:
