@@ -74,7 +74,8 @@ class Dispatcher:
                     self.roles.become_follower(term, leader=peer)
                 self.follower.append(peer, message)
         elif term > replica.term and self._raises_term(peer, message):
-            if type(message) is RequestVote and message.handed:
+            # A third member's HigherTerm may reach the old leader before the target's RequestVote.
+            if (type(message) is RequestVote and message.handed) or self.leader.has_handed_over():
                 self.roles.keep_proposals()
             self.roles.become_follower(term)
             if type(message) is RequestVote:

@@ -103,6 +103,10 @@ class Leader:
         for follower in self.progress.values():
             follower.begin(replica.now_ms, replica.log.last_index + 1)
 
+    def has_handed_over(self) -> bool:
+        """Whether it has sent TimeoutNow in a transfer that is still under way."""
+        return self.transfer is not None and self.transfer.asked_ms > 0
+
     def take_proposals(self) -> dict[int, int]:
         """Return the token of each own proposal that is not applied, by index, and forget them."""
         tokens, self._tokens = self._tokens, {}
