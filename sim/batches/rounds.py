@@ -69,7 +69,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "room": Part(0.3, 20, ("core/quotas/room", "core/requests/commands")),
     "configurations": Part(0.1, 4, ("net/raft/membership", "net/raft/changes")),
     "forwards": Part(0.3, 8, ("net/raft/roles/leader", "net/raft/roles/follower")),
-    "scenes": Part(0.3, 10, ("net/raft/",)),
+    "scenes": Part(1.5, 55, ("net/raft/",)),
     "sending": Part(0.1, 4, ("net/raft/progress", "net/event_loop/outbox")),
     "journal": Part(5, 220, ("net/journal/", "net/encryption/")),
     "store": Part(6, 220, (*_STORED, "net/store/", "net/encryption/")),

@@ -1,6 +1,6 @@
 """Scenes of Raft: each rare situation is set up directly, and ends as and when it must.
 
-Random schedules reach these in few runs. Each step plays one scene on a new engine.
+Random schedules reach these in few runs. Each step plays one scene on new engines.
 """
 
 from typing import Final
@@ -12,6 +12,7 @@ from net.raft.progress import SNAPSHOT_AGAIN_MS
 from net.raft.replicator import Change, ChangeKind, Entry
 from net.raft.roles.follower import CONTRADICTED_ELECTIONS
 from sim.fuzzers.fuzzer import Actions, Fuzzer, same
+from sim.fuzzers.raft_handover import Course, Handover
 from sim.fuzzers.raft_script import PEERS, TERM, TIMING, Scripted
 
 _FOUNDER: Final = framed(Change(ChangeKind.ADD_VOTER, 2), b"")
@@ -26,10 +27,12 @@ class ScenesFuzzer(Fuzzer):
         return {
             self._grant_late: 1, self._fall_behind: 2, self._read: 1, self._remove: 2,
             self._hand_over: 2, self._contradict: 2, self._join: 1, self._refuse_term: 1,
+            self._hand_over_under_load: 2,
         }  # fmt: skip
 
     def finish(self) -> None:
         self._grant_late()
+        self._hand_over_under_load()
 
     def _leader(self) -> tuple[Scripted, int, int]:
         """Return a leader that has committed index 2, and its followers in any order."""
@@ -132,6 +135,10 @@ class ScenesFuzzer(Fuzzer):
             written = [entry.payload for each in outs[0].persist for entry in each.append]
             same("its own log takes the proposal", written, [b"pack"])
         same("ended", outs[0].transferred, [(1, winner == target)])
+
+    def _hand_over_under_load(self) -> None:
+        """Proposals that are under way in a transfer are applied, or get one outcome."""
+        Handover(self, self.pick(Course.UNDISTURBED, *Course)).play()
 
     def _contradict(self) -> None:
         """A leader whose log lacks a committed entry is not followed until it shows that entry."""

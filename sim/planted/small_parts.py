@@ -14,11 +14,15 @@ from core.requests.commands import Commands
 from core.requests.pacing import Pacer
 from net.event_loop.store_buffer import StoreBuffer
 from net.raft.backlog import Backlog
+from net.raft.handed_over import HandedOver
 from net.raft.log import RaftLog
 from net.raft.membership import Membership
+from net.raft.messages import ForwardedProposalResponse
 from net.raft.progress import Progress
+from net.raft.replicator import Outcome
 from net.raft.roles.follower import Follower
 from net.raft.roles.leader import Leader
+from net.raft.roles.transitions import Roles
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue
 from sim.planted.parts import found_by
@@ -175,4 +179,62 @@ def applied_proposals_stay_open() -> Generator[None]:
 def requests_for_snapshots_are_ignored() -> Generator[None]:
     """A member that cannot use the leader's log asks for a snapshot, and gets none."""
     with swapped(Leader, "snapshot_needed", _nothing):
+        yield
+
+
+@found_by("scenes", SMALL_PARTS, budget=8)
+def overdue_proposals_are_refused() -> Generator[None]:
+    """A proposal that gets no response after a transfer is reported as refused."""
+    settle = HandedOver.settle
+
+    def refusing(kept: HandedOver) -> None:
+        for token, each in list(kept.open.items()):
+            if kept.replica.now_ms >= each.due_ms:
+                kept.answered(ForwardedProposalResponse(kept.replica.term, token, 0))
+        settle(kept)
+
+    with swapped(HandedOver, "settle", refusing):
+        yield
+
+
+@found_by("scenes", SMALL_PARTS)
+def late_refusals_leave_proposals_open() -> Generator[None]:
+    """A proposal that the old leader refuses after a transfer gets a second outcome."""
+    answered = HandedOver.answered
+
+    def keeping(kept: HandedOver, message: ForwardedProposalResponse) -> None:
+        if not message.at and message.token in kept.open:
+            kept.replica.out.resolved.append(Outcome(message.token, refused=True))
+        else:
+            answered(kept, message)
+
+    with swapped(HandedOver, "answered", keeping):
+        yield
+
+
+@found_by("scenes", SMALL_PARTS, seed=2, budget=5)
+def replaced_proposals_count_as_applied() -> Generator[None]:
+    """A proposal whose entry the target of a transfer replaces gets no outcome."""
+    settle = HandedOver.settle
+
+    def trusting(kept: HandedOver) -> None:
+        applied = kept.replica.applied
+        kept.open = {token: each for token, each in kept.open.items() if not 0 < each.at <= applied}
+        settle(kept)
+
+    with swapped(HandedOver, "settle", trusting):
+        yield
+
+
+@found_by("scenes", SMALL_PARTS, seed=2)
+def transfers_end_proposals() -> Generator[None]:
+    """Every transfer leaves the outcome of the proposals under way unknown."""
+    with swapped(Roles, "keep_proposals", _nothing):
+        yield
+
+
+@found_by("scenes", SMALL_PARTS, seed=3, budget=40)
+def old_leaders_heed_only_the_target() -> Generator[None]:
+    """A leader that hands over ends its proposals if a third member tells it of the new term."""
+    with swapped(Leader, "has_handed_over", _nothing):
         yield
