@@ -50,11 +50,16 @@ _WATCH_MS: Final = 500
 
 
 class Stage(Enum):
-    """ABSENT -> STARTING once the store is busy -> READY; ABSENT again when the process ends."""
+    """ABSENT -> STARTING once the store is busy -> READY; ABSENT again when the process ends.
+
+    One that ends without an answer is LOST, until the member has made a whole checkpoint. Only that
+    syncs the file, and so shows a failed write that the process could not report any more.
+    """
 
     ABSENT = auto()
     STARTING = auto()
     READY = auto()
+    LOST = auto()
 
 
 class CheckpointProcess:
@@ -82,14 +87,17 @@ class CheckpointProcess:
             if (answer := child.receive()) is not None:
                 return _result(answer)
             self._give_up()
+            self.stage = Stage.LOST
         is_busy = unmoved_frames >= BUSY_FRAMES and self._clock() - self._checkpointed_s < BUSY_S
         # Before the start: the kernel reports a failed write to each descriptor that was open then.
         # So `own` learns of it too, if the process is killed before it can tell.
-        result = own.checkpoint(truncate=False)
+        frames, moved = own.checkpoint(truncate=False)
+        if self.stage is Stage.LOST and moved == frames:
+            self.stage = Stage.ABSENT
         self._checkpointed_s = self._clock()
         if is_busy and self.stage is Stage.ABSENT and self._checkpointed_s >= self._retry_s:
             self._start()
-        return result
+        return frames, moved
 
     def close(self) -> None:
         """End the process; harmless twice. Call it before the store's last connection closes."""

@@ -117,6 +117,19 @@ def test_the_process_passes_no_reader_of_the_member(owner: Owner) -> None:
     assert owner.move() is Stage.READY
 
 
+def test_no_process_follows_a_lost_one_before_the_member_has_synced_the_file(owner: Owner) -> None:
+    """A failed sync that the lost one could not report shows only on the member's descriptor."""
+    owner.make_ready()
+    os.kill(owner.process.pid, signal.SIGKILL)
+    with owner.store.querying() as reader, reader.reading():
+        for passed_s in (0, RETRY_S, 0):
+            owner.now_s += passed_s
+            owner.write(LARGE)
+            owner.store.checkpoint()
+            assert owner.process.pid is None
+    assert owner.move(LARGE) is Stage.STARTING
+
+
 def test_a_checkpoint_that_was_cut_short_is_repeated_and_a_later_one_starts_a_process(
     owner: Owner, tmp_path: Path
 ) -> None:
