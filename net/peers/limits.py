@@ -53,9 +53,6 @@ CHUNK_BYTES: Final = 256 << 10
 """Largest chunk of a snapshot: a heartbeat may have to wait for one in the outbox."""
 READ_BYTES: Final = 1 << 20
 """Bytes of a snapshot that one job reads."""
-READS_MAX: Final = 3
-"""Reads of one transfer that are queued at a time. With one, the helper thread would wait for a
-turn of a busy member after each."""
 PACE_MS: Final = 3
 """The fixed pause between two reads in releases up to 0.1.1. Now `net.peers.pacing` decides."""
 WINDOW_BYTES: Final = 8 << 20

@@ -378,10 +378,12 @@ class Snapshots:
         self._read_next(peer, sending)
 
     def _read_next(self, peer: int, sending: _Sending) -> None:
-        while sending.due_ms <= self._now_ms and (wanted := sending.outgoing.wanted()):
-            self._read(peer, sending, *wanted)
-
-    def _read(self, peer: int, sending: _Sending, offset: int, size: int) -> None:
+        if sending.due_ms > self._now_ms:
+            return
+        wanted = sending.outgoing.wanted()
+        if wanted is None:
+            return
+        offset, size = wanted
         kept, outgoing, pacer, now_ms = sending.kept, sending.outgoing, sending.pacer, self._now_ms
         if now_ms >= pacer.observes_at_ms:
             pacer.observe(now_ms, served(self.driver.metrics))

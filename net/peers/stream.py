@@ -17,14 +17,13 @@ name identifies a snapshot, so that another connection can continue the transfer
 with one name differ, the hash shows it. Decoding raises FrameError for malformed messages.
 """
 
-from collections import deque
 from struct import Struct, error as StructError
 from typing import Final, NamedTuple
 
 from attrs import frozen
 
 from net.peers.frames import FrameError
-from net.peers.limits import CHUNK_BYTES, READ_BYTES, READS_MAX, WINDOW_BYTES
+from net.peers.limits import CHUNK_BYTES, READ_BYTES, WINDOW_BYTES
 from net.store.seal import TRAILER_SIZE
 
 OFFERS_PACKED: Final = 1 << 63
@@ -172,7 +171,7 @@ def extents(offset: int, end: int) -> list[tuple[int, int]]:
 class Outgoing:
     """The sender's state of one transfer."""
 
-    __slots__ = ("_reads", "_sent", "_taken", "is_packed", "offer")
+    __slots__ = ("_is_reading", "_sent", "_taken", "is_packed", "offer")
 
     def __init__(self, offer: SnapshotOffer) -> None:
         self.offer = offer
@@ -180,8 +179,7 @@ class Outgoing:
         """Offset up to which it was read; None until the receiver has accepted."""
         self.is_packed = False
         self._taken = 0
-        self._reads: deque[int] = deque()
-        """Sizes of the reads that `wanted` has asked for, and whose results are still to come."""
+        self._is_reading = False
 
     @property
     def is_accepted(self) -> bool:
@@ -207,27 +205,26 @@ class Outgoing:
         self._taken = offset
 
     def wanted(self) -> tuple[int, int] | None:
-        """Return (offset, size) of the next read. The results must be passed on in this order.
+        """Return (offset, size) of the next read;
 
-        None while the window is full or `READS_MAX` reads are under way.
+        None while the window is full or a read is running.
         """
-        if self._sent is None or len(self._reads) >= READS_MAX:
+        if self._sent is None or self._is_reading:
             return None
-        offset = self._sent + sum(self._reads)
-        room = WINDOW_BYTES - (offset - self._taken)
-        size = min(READ_BYTES, self.offer.size_bytes - offset)
-        if self.is_packed and (left := self.offer.size_bytes - TRAILER_SIZE - offset) > 0:
+        room = WINDOW_BYTES - (self._sent - self._taken)
+        size = min(READ_BYTES, self.offer.size_bytes - self._sent)
+        if self.is_packed and (left := self.offer.size_bytes - TRAILER_SIZE - self._sent) > 0:
             # The digest covers chunks at fixed places, and is a chunk of its own.
             size = min(READ_BYTES - READ_BYTES % CHUNK_BYTES, left)
         if not size or room < size:
             return None
-        self._reads.append(size)
-        return offset, size
+        self._is_reading = True
+        return self._sent, size
 
     def read(self, data: bytes) -> list[Chunk]:
         """Return the messages for the bytes that were read."""
         assert self._sent is not None, "INV-SNAPSHOT-CONTIGUOUS"
-        self._reads.popleft()
+        self._is_reading = False
         offset = self._sent
         self._sent += len(data)
         stream = self.offer.stream
@@ -236,7 +233,7 @@ class Outgoing:
     def read_packed(self, frames: list[tuple[int, bytes]]) -> list[PackedChunk]:
         """Return the messages for the chunks that were read, each as (plain size, frame)."""
         assert self._sent is not None, "INV-SNAPSHOT-CONTIGUOUS"
-        self._reads.popleft()
+        self._is_reading = False
         chunks: list[PackedChunk] = []
         for size_bytes, frame in frames:
             chunks.append(PackedChunk(self.offer.stream, self._sent, size_bytes, frame))

@@ -92,23 +92,6 @@ def test_no_more_than_the_window_is_under_way() -> None:
     assert under_way == WINDOW_BYTES
 
 
-def test_a_few_reads_are_asked_for_ahead_of_their_results() -> None:
-    outgoing, mib = Outgoing(OFFER), 1 << 20
-    outgoing.accepted(0)
-    assert list(iter(outgoing.wanted, None)) == [(0, mib), (mib, mib), (2 * mib, mib)]
-    assert outgoing.read(CONTENT[:mib])[0].offset == 0
-    assert list(iter(outgoing.wanted, None)) == [(3 * mib, mib)]
-
-
-def test_reads_under_way_count_for_the_window() -> None:
-    outgoing = Outgoing(OFFER)
-    outgoing.accepted(0)
-    under_way = 0
-    while reads := list(iter(outgoing.wanted, None)):
-        under_way += sum(len(each.data) for _, size in reads for each in outgoing.read(bytes(size)))
-    assert under_way == WINDOW_BYTES
-
-
 def test_a_stream_that_broke_goes_on_where_it_was_written() -> None:
     first, incoming = Outgoing(OFFER), Incoming(OFFER, 0)
     first.accepted(0)
