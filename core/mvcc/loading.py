@@ -145,9 +145,12 @@ class _Loader:
         self._begun = False
         self._special: dict[bytes, None] = {}
         """Keys whose newest version may be a tombstone, or have a lease."""
-        self._has_deltas = False
         self._skipped = 0
         """How many more chunks stay whole, after one whose deltas saved little."""
+
+    @property
+    def _is_history_long(self) -> bool:
+        return self._bytes > superseded.RULE.loaded_bytes
 
     def take(self, rows: Sequence[Row]) -> None:
         """Process one chunk, column by column: row by row costs three times as much."""
@@ -184,12 +187,11 @@ class _Loader:
         bytes are in the processor's cache, and to restore the few that turn out to be live.
         """
         rule = superseded.RULE
-        if self._bytes <= rule.loaded_bytes:
+        if not self._is_history_long:
             return versions_of(rows)
         if self._skipped:
             self._skipped -= 1
             return versions_of(rows)
-        self._has_deltas = True
         earlier = list(map(self._newest.get, keys))
         prefetch(earlier, 1)
         versions = smallest_of(rows, earlier, rule)
@@ -288,7 +290,7 @@ class _Loader:
             raise BrokenStateError(
                 f"rows end at revision {state.changes.last}, the store says {state.revision}"
             )
-        if self._has_deltas:
+        if self._is_history_long:
             yield from self._restore_live()
         dead_keys: list[bytes] = []
         special = map(self._newest.__getitem__, self._special)
