@@ -27,8 +27,8 @@ from net.peers.hello import (
 )
 from net.peers.mesh import Dialler, Mesh, Self
 from net.transport.listen import PeerInfo
+from server.directory.opening import Opened
 from server.process.peering import LogRoster
-from server.process.recover import Opened
 from sim.client_wire.words import peer_url
 
 

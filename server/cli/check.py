@@ -32,7 +32,7 @@ from net.store.errors import StoreError
 from server.cli.k8s_dqlite import readable
 from server.cli.keys import given_disk, key_options
 from server.cli.output import Advance, json_text, progress, say, tell
-from server.process.recover import state_faults
+from server.directory.opening import state_faults
 
 JOURNAL_DIRECTORY: Final = "journal"
 LOCK_FILE: Final = "LOCK"

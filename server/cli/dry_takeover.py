@@ -8,8 +8,8 @@ from server.configuration.config import Config, ConfigError
 from server.configuration.data_directories import has_etcd_database
 from server.configuration.memory import size_text
 from server.configuration.preflight import is_begun
-from server.process.refusals import RefusedToStartError
-from server.process.takeover import rehearse
+from server.directory.refusals import RefusedToStartError
+from server.directory.takeover import rehearse
 
 
 def require_etcds_directory(data_dir: str) -> None:

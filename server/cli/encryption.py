@@ -29,9 +29,9 @@ from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
 from server.cli.output import json_text, progress, table, tell
 from server.cli.service import installed_service
+from server.directory.opening import state_faults
 from server.encryption import directory
 from server.encryption.inventory import DAMAGED, PLAIN, keys_needed
-from server.process.recover import state_faults
 
 
 @click.group()

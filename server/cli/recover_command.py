@@ -28,7 +28,7 @@ from server.cli.snapshots import anew_options
 from server.configuration.data_directories import TRINE, around, owner_of
 from server.configuration.memory import size_text
 from server.configuration.urls import UrlError, advertised
-from server.process.disaster_recovery import (
+from server.directory.disaster_recovery import (
     BACKUP,
     LOCK,
     Holding,
@@ -39,9 +39,9 @@ from server.process.disaster_recovery import (
     is_interrupted,
     rebuild,
 )
-from server.process.neighbours import bar_etcd
-from server.process.raising import NEVER, Raised, Raising, note_of, read_note, write_note
-from server.process.recover import RefusedToStartError
+from server.directory.neighbours import bar_etcd
+from server.directory.opening import RefusedToStartError
+from server.directory.raising import NEVER, Raised, Raising, note_of, read_note, write_note
 
 
 @click.command()

@@ -38,9 +38,9 @@ from server.configuration.data_directories import CERTS, owner_of
 from server.configuration.memory import size_text
 from server.configuration.numbers import whole
 from server.configuration.urls import UrlError, advertised
-from server.process import identity
-from server.process.neighbours import bar_etcd
-from server.process.raising import Raised, Raising, read_note, write_note
+from server.directory import identity
+from server.directory.neighbours import bar_etcd
+from server.directory.raising import Raised, Raising, read_note, write_note
 from server.replacement.account import Account
 
 TRAILER_BYTES: Final = 32
@@ -364,7 +364,7 @@ def restore_member(
 ) -> int:
     """Create a member's data directory from a snapshot; return its revision.
 
-    Without `bump_revision`, `server.process.raising` chooses the revision.
+    Without `bump_revision`, `server.directory.raising` chooses the revision.
     Raises click.UsageError, StoreError, KeyMissing and OSError.
     """
     # Imported here, so that the other commands start without loading the member.

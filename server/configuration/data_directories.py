@@ -17,7 +17,7 @@ import attrs
 TRINE: Final = "Trine"
 K8S_DQLITE: Final = "k8s-dqlite"
 TOOK_OVER: Final = "took-over"
-"""A file in a directory whose etcd Trine replaced: see `server.process.takeover`."""
+"""A file in a directory whose etcd Trine replaced: see `server.directory.takeover`."""
 MOVING: Final = "moving"
 """A file in a directory that data is being moved into: see `server.move.moving_in`."""
 CERTS: Final = "trine-certs"

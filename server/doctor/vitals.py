@@ -17,9 +17,9 @@ from net.peers.greeter import Greeter
 from net.transport.tls import file_validity
 from server.configuration.config import Config
 from server.configuration.memory import memory_use, resident_bytes
+from server.directory.rejoining import folders_with_lost_writes
 from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Refused, Vitals
 from server.doctor.history import History, Sample
-from server.process.rejoining import folders_with_lost_writes
 from server.version import TRINE_BUILD
 
 

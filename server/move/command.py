@@ -30,12 +30,12 @@ from server.configuration.memory import size_text
 from server.configuration.preflight import address_of, preflight
 from server.configuration.settings import ALL_FLAGS, gather
 from server.configuration.text_file import read_text
+from server.directory.neighbours import bar_etcd
 from server.move.live_move import LiveMove, lift
 from server.move.moving_in import MovingInError, Target
 from server.move.running_etcd import MoveError
 from server.move.source_service import Service, ServiceError, service_of
 from server.move.sources.choice import source_of
-from server.process.neighbours import bar_etcd
 from server.process.peering import founding, identity_of
 from server.replacement.checks import Start, Successor
 

@@ -32,14 +32,14 @@ from net.transport.reactor import Reactor
 from net.transport.sockets import Sockets
 from net.transport.syncer import password_thread
 from server.configuration.config import Config
+from server.directory.identity import member_id
+from server.directory.opening import Opened
 from server.http.endpoint import HttpEndpoint
 from server.process.departures import Departures
-from server.process.identity import member_id
 from server.process.leader_log import log_leader
 from server.process.member_view import ControlServices
 from server.process.monitor import MonitorRequests
 from server.process.platform import Platform
-from server.process.recover import Opened
 from server.version import TRINE_BUILD
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@
                   and a journal and a store that do not belong together
 
 The member then runs on new files, beside the damaged ones, until a leader has accepted it and sent
-the data (`server.process.rejoining`). Without a quorum of other voters it waits, and the damaged
+the data (`server.directory.rejoining`). Without a quorum of other voters it waits, and the damaged
 files stay where they are. A member without another voter refuses to start: no leader could ever
 accept it.
 """
@@ -27,10 +27,10 @@ from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreCutShort, StoreDamaged
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
+from server.directory.opening import Directory
+from server.directory.rejoining import Rejoin, rejoin
 from server.process.departures import Restart
 from server.process.peering import has_peers
-from server.process.recover import Directory
-from server.process.rejoining import Rejoin, rejoin
 
 
 @define(eq=False, repr=False)

@@ -4,7 +4,7 @@
     the log says that its directory is replaced       it runs on new files beside the old ones
     those new files hold the cluster's data           it moves them into the place of the old ones
 
-`core.cluster.conduct` decides, and `server.process.rejoining` moves the files.
+`core.cluster.conduct` decides, and `server.directory.rejoining` moves the files.
 """
 
 from collections.abc import Callable, Generator, Sequence
@@ -21,8 +21,8 @@ from net.peers.greeter import Greeter
 from net.peers.hello import Contact
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
-from server.process.recover import Directory
-from server.process.rejoining import (
+from server.directory.opening import Directory
+from server.directory.rejoining import (
     Phase,
     Rejoin,
     Return,

@@ -7,7 +7,7 @@ from contextlib import suppress
 from random import Random
 
 from net.disk import DiskFull
-from server.process.recover import TRIAL, Directory
+from server.directory.opening import TRIAL, Directory
 
 _TRIAL_BYTES = 4 << 20
 

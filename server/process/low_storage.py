@@ -9,7 +9,7 @@ from collections.abc import Callable
 from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import Logger
 from server.configuration.config import StorageWatch
-from server.process.recover import Directory
+from server.directory.opening import Directory
 
 _FAILURE_LOG_MS = 600_000
 

@@ -27,6 +27,7 @@ from net.transport.listen import ListenError
 from net.transport.sockets import Sockets
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
+from server.directory.opening import Directory, Opened, RefusedToStartError
 from server.process.assembly import (
     REMOVED_MS as REMOVED_MS,
     REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES,
@@ -41,7 +42,6 @@ from server.process.member_view import ControlServices
 from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
-from server.process.recover import Directory, Opened, RefusedToStartError
 from server.process.reloading import Reloadable, jwt_keys
 from server.process.verifier import Verifier
 

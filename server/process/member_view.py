@@ -17,10 +17,10 @@ from net.observe.telemetry import Logger
 from server.cluster.cluster_files import ClusterFiles
 from server.configuration.clustering import KnownMember
 from server.configuration.config import Config
+from server.directory.opening import Opened
 from server.http.control import Control
 from server.management.tables import Tables
 from server.process.platform import Platform
-from server.process.recover import Opened
 
 
 class MemberView:

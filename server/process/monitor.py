@@ -23,6 +23,7 @@ from net.store.meta import LINEAGE_NOTE, noted_id
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.configuration.config import Config
 from server.configuration.memory import memory_use
+from server.directory.opening import Directory, Opened, restored_for
 from server.doctor.history import SAMPLE_S
 from server.doctor.readings import Readings
 from server.doctor.vitals import Instruments
@@ -34,7 +35,6 @@ from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
 from server.process.peering import LogRoster, first_contacts
 from server.process.quota_log import QuotaLog
-from server.process.recover import Directory, Opened, restored_for
 from server.process.timekeeper import CONFIRM_MS, Timekeeper
 
 if TYPE_CHECKING:

@@ -34,8 +34,8 @@ from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
 from net.transport.tls import CertificateNames, DiallingTls, ServerTls, TlsOptions
 from server.configuration.config import Config
-from server.process.identity import cluster_id, member_id
-from server.process.recover import (
+from server.directory.identity import cluster_id, member_id
+from server.directory.opening import (
     Directory,
     Engine,
     Opened,

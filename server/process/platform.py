@@ -45,9 +45,10 @@ from server.configuration import control_socket
 from server.configuration.config import Config
 from server.configuration.data_directories import has_etcd_database
 from server.configuration.logs import Outputs
+from server.directory.neighbours import bar_etcd, guard_against_kubeadm
+from server.directory.opening import Directory, Opened, open_member
 from server.http.control import listen_control
 from server.process.monitor import MemberMonitor
-from server.process.neighbours import bar_etcd, guard_against_kubeadm
 from server.process.peering import (
     dialling_tls,
     founding,
@@ -60,7 +61,6 @@ from server.process.peering import (
     socket_dialler,
 )
 from server.process.readiness import Readiness
-from server.process.recover import Directory, Opened, open_member
 from server.process.reloading import Reloadable, Reloader, certificates, log_files
 from server.process.stopping import STOP_SIGNALS
 from server.process.systemd import ServiceManager
@@ -116,7 +116,7 @@ class Platform(Protocol):
         ...
 
     def open(self, config: Config, node: NodeConfig, metrics: Metrics, log: Logger) -> Opened:
-        """Recover the member from its directory; as `server.process.recover` does."""
+        """Recover the member from its directory; as `server.directory.opening` does."""
         ...
 
     def peers(
@@ -231,7 +231,7 @@ class OsPlatform:
         """Recover the member from its directory, with data of an etcd that ran there before."""
         self._manager.starting(f"reading {config.data_dir}")
         if self._etcd is None and has_etcd_database(config.data_dir):
-            from server.process.takeover import take_over
+            from server.directory.takeover import take_over
 
             disk = self.directory(config).disk
             self._etcd = take_over(config.data_dir, config.journal_dir, log, disk, config=config)

@@ -8,9 +8,9 @@ from net.observe.telemetry import Logger
 from net.retired.services import serve_doctor
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from server.configuration.config import Config
+from server.directory.opening import Directory, Opened
 from server.http.endpoint import HttpEndpoint
 from server.process.monitor import MemberMonitor
-from server.process.recover import Directory, Opened
 
 
 class Monitor(MemberMonitor):

@@ -8,8 +8,8 @@ from net.peers.dial import Adopt
 from net.peers.peers import MemberPeers
 from net.retired.dial import ThreadDialler
 from server.configuration.config import Config
+from server.directory.opening import Directory, Opened
 from server.process.peering import peers_over, socket_dialler
-from server.process.recover import Directory, Opened
 
 
 def member_peers(

@@ -76,7 +76,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "files": Part(3, 170, ("net/store/",)),
     "console": Part(0.7, 65, tuple(f"net/store/{name}" for name in ("sql", "re", "escaping"))),
     "findings": Part(0.6, 15, tuple(f"net/store/{name}" for name in _CHECKED)),
-    "starts": Part(1, 70, ("server/process/recover", "server/process/incarnation")),
+    "starts": Part(1, 70, ("server/directory/opening", "server/directory/incarnation")),
     "blocks": Part(0.2, 5, ("net/store/encrypted_file",)),
     "maintenance": Part(9, 600, (*_JOBS, "net/event_loop/", "net/store/", "net/peers/s")),
     "peers": Part(1, 20, ("net/peers/",)),

@@ -29,7 +29,7 @@ from net.observe.telemetry import Logger
 from net.raft import replicator as raft
 from net.raft.replicator import Replicator
 from net.store.batch import Identity
-from server.process.recover import Directory, Opened, open_member
+from server.directory.opening import Directory, Opened, open_member
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.manual_loop import ManualLoop
 from sim.environment.platter import Survival

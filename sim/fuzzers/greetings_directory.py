@@ -19,7 +19,7 @@ from net.raft.engine import RaftEngine
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds
 from net.store.batch import Identity
-from server.process.recover import Directory, open_member
+from server.directory.opening import Directory, open_member
 from sim.client_wire.words import peer_url
 from sim.consensus.engines import ELECTION_MS, HEARTBEAT_MS, node_config
 from sim.environment.disk import SimDisk

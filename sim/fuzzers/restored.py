@@ -15,9 +15,9 @@ from net.event_loop.founding import to_pack
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import ChangeRow, Identity
-from server.process.identity import cluster_id
-from server.process.recover import Directory, Opened, open_member
-from server.process.refusals import RefusedToStartError
+from server.directory.identity import cluster_id
+from server.directory.opening import Directory, Opened, open_member
+from server.directory.refusals import RefusedToStartError
 from sim.consensus.engines import founders
 from sim.environment.disk import SimDisk
 from sim.fuzzers.core_fuzzer import CONFIG

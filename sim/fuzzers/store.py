@@ -32,7 +32,7 @@ from net.store.connection import PAGE_SIZE
 from net.store.content import content_findings
 from net.store.errors import StoreError
 from net.store.store import Store, retire
-from server.process.recover import Directory, load_received, state_faults
+from server.directory.opening import Directory, load_received, state_faults
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.swapping import swapped
 from sim.environment.vfs import SimVfs, deterministic_sqlite

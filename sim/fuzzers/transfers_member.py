@@ -44,7 +44,7 @@ from net.store.errors import StoreClosed, StoreDamaged
 from net.store.files import state_path, wal_path
 from net.store.pinning import Pin, PinState
 from net.store.store import Store
-from server.process.recover import Directory, load_received
+from server.directory.opening import Directory, load_received
 from sim.environment.disk import SimDisk
 from sim.environment.vfs import SimVfs
 from sim.fuzzers.core_fuzzer import CONFIG, only

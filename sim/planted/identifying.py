@@ -24,9 +24,9 @@ from net.raft.roles.follower import Follower
 from net.raft.roles.leader import Leader
 from net.store import meta
 from net.store.store import Store
-from server.process import recover
-from server.process.incarnation import identify
-from server.process.refusals import RefusedToStartError
+from server.directory import opening
+from server.directory.incarnation import identify
+from server.directory.refusals import RefusedToStartError
 from sim.environment.swapping import swapped
 from sim.histories.ops import Put
 from sim.plans.plan import Item, Plan
@@ -218,7 +218,7 @@ def old_journals_are_applied() -> Generator[None]:
         except RefusedToStartError:
             return Incarnation(meta.noted_id(store.meta, meta.INCARNATION_NOTE), (bits(64),))
 
-    with swapped(recover, "identify", careless):
+    with swapped(opening, "identify", careless):
         yield
 
 

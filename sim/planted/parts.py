@@ -40,7 +40,7 @@ from net.store.encrypted_file import EncryptedFile
 from net.store.pinning import Pin
 from net.store.store import Store
 from server.backups.claim import Claim
-from server.process import recover
+from server.directory import opening
 from server.trust import tokens
 from sim.environment.swapping import swapped
 from sim.planted.bug import Catalogue, Planter, script
@@ -457,5 +457,5 @@ def unsent_snapshots_stay() -> Generator[None]:
     def never(_name: str) -> bool:
         return False
 
-    with swapped(recover, "is_unfinished_copy", never):
+    with swapped(opening, "is_unfinished_copy", never):
         yield

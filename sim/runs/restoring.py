@@ -18,7 +18,7 @@ from attrs import define, field
 from net.backup.snapshot import restore
 from net.raft.replicator import Entry
 from net.store.batch import Identity, Meta
-from server.process.identity import cluster_id
+from server.directory.identity import cluster_id
 from sim.check import timeline_of
 from sim.check.guarantees import Found
 from sim.client_wire.words import MAINTENANCE

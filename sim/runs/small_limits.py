@@ -9,7 +9,7 @@ from core.apply.packs import COMMANDS_MIN
 from core.cluster.incarnations import LIVES_MAX, kept_lives
 from core.mvcc import superseded, writes
 from net.event_loop import driver, store_buffer
-from server.process import incarnation
+from server.directory import incarnation
 from sim.environment.swapping import swapped
 
 

@@ -24,7 +24,7 @@ from net.store.batch import Batch, Identity, Meta
 from net.store.connection import Database
 from net.store.encrypted_file import MAGIC
 from net.store.store import Store
-from server.process.recover import Directory, Opened, open_member
+from server.directory.opening import Directory, Opened, open_member
 from sim.client_wire.connections import WireEndpoint
 from sim.client_wire.words import MAINTENANCE
 from sim.consensus.engines import founders, node_config

@@ -27,9 +27,9 @@ from net.raft.replicator import Entry, Replicator
 from net.transport.boundary import LOG_LINE
 from net.transport.listen import PeerInfo
 from server.configuration.config import Config
+from server.directory.opening import REJOINING, Engine
 from server.process.member import EXIT_OK, run_member
 from server.process.platform import Running
-from server.process.recover import REJOINING, Engine
 from sim.consensus.engines import kind_without_mesh
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.network import Network

@@ -19,7 +19,7 @@ from net.peers.snapshots import Snapshots
 from net.peers.staging import Stager
 from net.transport.application import Codec
 from net.transport.listen import PeerInfo
-from server.process.recover import Opened, load_received
+from server.directory.opening import Opened, load_received
 from sim.consensus.engines import kind_without_mesh
 from sim.environment.network import Network
 from sim.environment.wires import STREAM

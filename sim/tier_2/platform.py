@@ -36,9 +36,10 @@ from server.configuration.config import Config, configure
 from server.configuration.encryption import Encryption
 from server.configuration.quotas import Quotas
 from server.configuration.settings import ALL_FLAGS, gather
-from server.process import assembly, peering, recover
+from server.directory import opening
+from server.directory.opening import Directory, Engine, Opened, open_member
+from server.process import assembly, peering
 from server.process.platform import Running
-from server.process.recover import Directory, Engine, Opened, open_member
 from sim.client_wire.words import numbered
 from sim.consensus.engines import LEARNERS_MAX, kind_without_mesh
 from sim.environment.disk import SimDisk
@@ -447,7 +448,7 @@ def collecting_nothing() -> Generator[None]:
     collects = gc.isenabled()
     gc.disable()
     try:
-        with swapped(recover, "gc", _NoCollector()):
+        with swapped(opening, "gc", _NoCollector()):
             yield
     finally:
         if collects:

@@ -14,7 +14,7 @@ from net.backup.opening import open_source
 from net.pb import rpc_pb2 as pb
 from net.store.encrypted_disk import keyring_of
 from net.store.store import Store
-from server.process.recover import Directory
+from server.directory.opening import Directory
 from sim.environment.disk import SimDisk
 from sim.environment.vfs import SimVfs
 from sim.tier_2.platform import DATA

@@ -27,7 +27,7 @@ from net.raft.replicator import Configuration, Entry, LogBounds, Replicator
 from net.store.batch import Identity
 from net.store.errors import StoreError
 from net.store.store import Store
-from server.process.identity import cluster_id
+from server.directory.identity import cluster_id
 from server.process.platform import GRACE_MS, Running
 from sim.audit.durability import Platter
 from sim.audit.members import Audit

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from net.disk import RealFile
 from net.event_loop.driver import Driver, DriverInput, Io
 from net.raft import replicator as raft
-from server.process.recover import Opened
+from server.directory.opening import Opened
 
 LATE_MS = 30
 SYNCS = 200

@@ -21,7 +21,7 @@ from net.journal.scan import segment_numbers, segment_path, survey
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger, Sink
 from net.store.errors import StoreError
-from server.process.recover import Directory, Opened, RefusedToStartError, open_member
+from server.directory.opening import Directory, Opened, RefusedToStartError, open_member
 from sim.environment.disk import SimDisk
 from sim.environment.manual_loop import ManualLoop
 from sim.environment.single_member import DATA, IDENTITY

@@ -26,7 +26,7 @@ from net.journal import JournalDamaged, JournalFailed
 from net.observe.telemetry import Logger, Sink
 from net.pb import kv_pb2, rpc_pb2 as pb
 from net.store.errors import StoreError
-from server.process.recover import RefusedToStartError, facts_of
+from server.directory.opening import RefusedToStartError, facts_of
 from sim.environment.disk import DiskFaults, PowerLost, SimDisk
 from sim.environment.platter import Survival
 from sim.environment.single_member import DATA, Errand, Log, Plant, Shape, SimMember

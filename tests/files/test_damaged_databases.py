@@ -28,8 +28,8 @@ from net.store import schema
 from net.store.batch import Identity
 from net.store.errors import StoreError
 from server.cli.k8s_dqlite import listens
-from server.process.refusals import RefusedToStartError
-from server.process.takeover import take_over
+from server.directory.refusals import RefusedToStartError
+from server.directory.takeover import take_over
 from tests.files import making
 from tests.files.making import APPLIED, BUCKETS, HEAD, change, entry, place, request
 from tests.support.command import Told, trine

@@ -25,7 +25,8 @@ from tests.mutation.rules import CLASSES, Change, changes_of, siblings_of
 
 FOLDERS = ("core", "net/raft", "net/journal", "net/store")
 MODULES = (
-    "server/process/recover.py", "server/process/incarnation.py", "net/event_loop/store_buffer.py",
+    "server/directory/opening.py", "server/directory/incarnation.py",
+    "net/event_loop/store_buffer.py",
     "net/event_loop/outbox.py",
 )  # fmt: skip
 LEFT_OUT = ("core/old_", "core/mvcc/invariants.py", "net/raft/pysyncobj/")

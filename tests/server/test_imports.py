@@ -5,7 +5,7 @@ import sys
 
 ON_DEMAND = {"boto3", "botocore", "cryptography", "grpc", "jwt", "pysyncobj", "rich", "setuptools"}
 ON_DEMAND |= {"bcrypt", "concurrent.futures", "difflib", "email", "http.client"}
-ON_DEMAND |= {"net.backup.bbolt", "server.encryption.rotation", "server.process.takeover"}
+ON_DEMAND |= {"net.backup.bbolt", "server.encryption.rotation", "server.directory.takeover"}
 
 
 def test_a_plain_member_loads_none_of_them() -> None:

@@ -34,7 +34,7 @@ from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
 from net.transport.application import Codec
-from server.process.recover import Directory, Opened, load_received, open_member
+from server.directory.opening import Directory, Opened, load_received, open_member
 from sim.environment.manual_loop import ManualLoop
 from tests.support.mesh_world import CLUSTER, MeshWorld, Node, contact
 

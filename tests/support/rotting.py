@@ -18,7 +18,7 @@ from net.integrity.store_pass import store_pass
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger, Sink
 from net.store.batch import Identity
-from server.process.recover import Directory, open_member
+from server.directory.opening import Directory, open_member
 from server.process.verifier import attempt
 from sim.environment.manual_loop import ManualLoop
 from tests.support.driver_world import CONFIG

@@ -20,7 +20,7 @@ from net.event_loop.store_buffer import Pace
 from net.journal import JournalDamaged, JournalFailed
 from net.observe.telemetry import Logger, Sink
 from net.store.errors import StoreError
-from server.process.recover import RefusedToStartError, facts_of
+from server.directory.opening import RefusedToStartError, facts_of
 from sim.environment.disk import DiskFaults, PowerLost, SimDisk
 from sim.environment.platter import Survival
 from sim.environment.single_member import Log, Plant, Shape, SimMember

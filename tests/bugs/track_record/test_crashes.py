@@ -14,7 +14,7 @@ from core.mvcc.state import State
 from net.store import store as stores
 from net.store.batch import Batch
 from net.store.store import Store
-from server.process import recover
+from server.directory import opening
 from sim.environment.swapping import swapped
 from tests.bugs.track_record.lives import Deed, both, broken, compact, delete, lives, put
 from tests.crash.planted import answers_before_sync, switches_early
@@ -135,5 +135,5 @@ def revision_is_that_of_the_rows() -> Generator[None]:
         state.revision = max((version.mod for version in state.index.live.values()), default=1)
         return state, dead
 
-    with swapped(recover, "load", forgetful):
+    with swapped(opening, "load", forgetful):
         yield

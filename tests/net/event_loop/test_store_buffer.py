@@ -31,7 +31,7 @@ from net.raft.replicator import Entry
 from net.store.batch import Batch
 from net.store.errors import StoreHeld
 from net.store.store import Store
-from server.process.recover import facts_of
+from server.directory.opening import facts_of
 from sim.tier_1.models import Rows, StoreModel
 from tests.support.driver_world import CONFIG, DriverWorld, put
 from tests.support.stores import rows_of

@@ -17,7 +17,7 @@ from net.store.check import check
 from net.store.errors import StoreDamaged
 from server.backups.taking import Order, take
 from server.configuration.backups import Location, Retention
-from server.process.recover import Directory, state_faults
+from server.directory.opening import Directory, state_faults
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.vfs import SimVfs
 from tests.support.encryption import OLD, keyring

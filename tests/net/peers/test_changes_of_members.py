@@ -20,7 +20,7 @@ from net.event_loop.driver_io import LeadershipTo
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
-from server.process.recover import Directory, open_member
+from server.directory.opening import Directory, open_member
 from sim.environment.manual_loop import ManualLoop
 from tests.support.mesh_world import CLUSTER, contact
 from tests.support.peer_world import PeerMember, PeerWorld

@@ -20,8 +20,8 @@ from server.backups.catalogue import parse_name
 from server.backups.succession import find_succession, predecessors, read_origin
 from server.configuration.config import ConfigError
 from server.configuration.preflight import preflight
-from server.process.disaster_recovery import Places, finish, is_interrupted
-from server.process.recover import Directory, Opened, open_member
+from server.directory.disaster_recovery import Places, finish, is_interrupted
+from server.directory.opening import Directory, Opened, open_member
 from sim.environment.manual_loop import ManualLoop
 from tests.support.command import trine
 from tests.support.configured import configured

@@ -5,7 +5,7 @@ from pathlib import Path
 from click.testing import CliRunner
 
 from server.cli.rejoin import rejoin
-from server.process.recover import FORMAT_TEXT
+from server.directory.opening import FORMAT_TEXT
 
 
 def test_consent_is_given_twice_and_taken_back(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from net.disk import RealDisk
 from net.pb import rpc_pb2
 from net.store.batch import Identity
 from net.store.store import Store
-from server.process.identity import cluster_id, member_id
+from server.directory.identity import cluster_id, member_id
 from tests.support.command import Told, member, trine
 from tests.support.stores import History, new_store
 

@@ -16,11 +16,11 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from net.store.encrypted_disk import EncryptedDisk
+from server.directory.opening import Directory, Opened, open_member, state_faults
 from server.encryption.directory import decrypt
-from server.process.recover import Directory, Opened, open_member, state_faults
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.vfs import SimVfs
-from tests.server.process.test_recover import CONFIG, turn
+from tests.server.directory.test_opening import CONFIG, turn
 from tests.support.encryption import OLD, OTHER, SECRET, keyring
 
 NAMES = [SECRET + b"%d" % number for number in range(6)]

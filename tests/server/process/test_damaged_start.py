@@ -20,8 +20,8 @@ from net.store.installing import install
 from net.store.meta import STATE_NOTE
 from net.store.store import Store
 from server.configuration.clustering import Joined, KnownMember
+from server.directory.rejoining import resume
 from server.process.damaged_start import DamagedStarts, is_damage
-from server.process.rejoining import resume
 from tests.server.cluster.test_joining import telling
 from tests.support.configured import configured
 from tests.support.control_endpoint import serving_control

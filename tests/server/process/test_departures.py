@@ -9,9 +9,9 @@ from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import SILENT
 from net.peers.greeter import Greeter
 from net.transport.reactor import Reactor
+from server.directory.opening import Opened
 from server.process.departures import Departures
 from server.process.platform import Running
-from server.process.recover import Opened
 
 
 @pytest.mark.parametrize(

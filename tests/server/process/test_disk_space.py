@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
+from server.directory.opening import Directory
 from server.process.disk_space import has_room
-from server.process.recover import Directory
 from sim.environment.disk import SimDisk
 
 MIB = 1 << 20

@@ -13,9 +13,9 @@ from net.observe.telemetry import SILENT, Logger
 from net.peers.greeter import Departure
 from net.peers.hello import Contact
 from net.transport.reactor import Reactor
+from server.directory.opening import Opened
 from server.process.member import EXIT_FAILED, EXIT_OK, run_member
 from server.process.platform import OsPlatform, Running
-from server.process.recover import Opened
 from tests.support.configured import configured
 
 

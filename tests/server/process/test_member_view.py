@@ -14,9 +14,9 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from server.configuration.clustering import KnownMember
+from server.directory.opening import Directory, Opened, open_member
 from server.http.control import OwnRequest
 from server.process.member_view import MemberView
-from server.process.recover import Directory, Opened, open_member
 
 ONE = Member(0xA1, "a", ("http://a:1",), ("http://a:2",))
 TWO = Member(0xB2, "", ("http://b:1",), (), MemberRole.JOINING)

@@ -7,8 +7,8 @@ import pytest
 from attrs import evolve
 
 from server.configuration.preflight import preflight
-from server.process.refusals import RefusedToStartError
-from server.process.takeover import take_over
+from server.directory.refusals import RefusedToStartError
+from server.directory.takeover import take_over
 from server.replacement.account import Account, Charge
 from server.replacement.checks import Predecessor, Start, Successor, findings, lack_of_room
 from server.replacement.handshake import Credentials

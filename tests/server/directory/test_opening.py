@@ -24,9 +24,9 @@ from net.store import scan
 from net.store.batch import Identity
 from net.store.errors import StoreError
 from net.store.store import Store
-from server.process import recover
-from server.process.identity import cluster_id
-from server.process.recover import Directory, Opened, RefusedToStartError, open_member
+from server.directory import opening
+from server.directory.identity import cluster_id
+from server.directory.opening import Directory, Opened, RefusedToStartError, open_member
 from sim.environment.manual_loop import ManualLoop
 from tests.support.stores import History, new_store
 
@@ -69,7 +69,7 @@ def test_what_was_written_is_there_after_a_clean_stop(tmp_path: Path) -> None:
 def test_a_large_store_gives_the_same_state_at_a_start_and_as_a_snapshot(
     tmp_path: Path, monkeypatch
 ) -> None:
-    monkeypatch.setattr(recover, "SCANNED_BYTES_MIN", 0)
+    monkeypatch.setattr(opening, "SCANNED_BYTES_MIN", 0)
     monkeypatch.setattr(scan, "STRETCH_ROWS", 2)
     member = opened_at(tmp_path)
     for key in (b"/a", b"/b", b"/a", b"/c", b"/b"):
@@ -77,7 +77,7 @@ def test_a_large_store_gives_the_same_state_at_a_start_and_as_a_snapshot(
     written = member.driver.node.state
     member.close()
     member = opened_at(tmp_path)
-    received, _ = IncrementalJob(recover.load_received(member.driver.store)).whole()
+    received, _ = IncrementalJob(opening.load_received(member.driver.store)).whole()
     for state in (member.driver.node.state, received):
         assert (state.index.live, state.index.history) == (
             written.index.live,
@@ -88,7 +88,7 @@ def test_a_large_store_gives_the_same_state_at_a_start_and_as_a_snapshot(
 
 @pytest.mark.parametrize("is_plain", [True, False])
 def test_a_load_holds_few_long_values_twice(tmp_path: Path, monkeypatch, is_plain: bool) -> None:
-    monkeypatch.setattr(recover, "SCANNED_BYTES_MIN", 0)
+    monkeypatch.setattr(opening, "SCANNED_BYTES_MIN", 0)
     monkeypatch.setattr(Store, "is_plain_file", is_plain)
     history, value = History(), bytes(200_000)
     rows = [history.put(b"/k%d" % n, value=value if n >= 300 else b"v") for n in range(380)]
@@ -96,7 +96,7 @@ def test_a_load_holds_few_long_values_twice(tmp_path: Path, monkeypatch, is_plai
         store.write(history.batch(*rows))
         tracemalloc.start()
         try:
-            state, _ = IncrementalJob(recover.load_received(store)).whole()
+            state, _ = IncrementalJob(opening.load_received(store)).whole()
             kept_bytes, peak_bytes = tracemalloc.get_traced_memory()
         finally:
             tracemalloc.stop()

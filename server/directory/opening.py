@@ -65,6 +65,9 @@ from net.store.meta import (
 from net.store.scan import scan
 from net.store.store import Store
 from server.configuration.settings import flag_of
+from server.directory.identity import cluster_id
+from server.directory.incarnation import began_alone, configured_for, founding_index, identify
+from server.directory.refusals import RefusedToStartError as RefusedToStartError
 from server.encryption.directory import (
     ENCRYPTED_TEXT,
     FORMAT as FORMAT,
@@ -74,9 +77,6 @@ from server.encryption.directory import (
 )
 from server.process.disk_reports import DiskReports
 from server.process.heap_pages import fetched_ahead
-from server.process.identity import cluster_id
-from server.process.incarnation import began_alone, configured_for, founding_index, identify
-from server.process.refusals import RefusedToStartError as RefusedToStartError
 
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 """Creates the engine of a member from its ID and the content of its journal."""

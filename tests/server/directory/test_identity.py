@@ -1,6 +1,6 @@
 """Member and cluster ids equal those of an etcd 3.6.16 with the same settings."""
 
-from server.process.identity import cluster_id, member_id
+from server.directory.identity import cluster_id, member_id
 
 
 def test_a_member_has_the_id_that_etcd_gives_it() -> None:

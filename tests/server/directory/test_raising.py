@@ -11,7 +11,7 @@ from hypothesis import given, strategies as st
 from net.disk import RealDisk
 from net.store.meta import LINEAGE_NOTE
 from net.store.store import Store
-from server.process.raising import NEVER, Raised, Raising
+from server.directory.raising import NEVER, Raised, Raising
 from tests.server.cli.test_snapshots import backup
 from tests.support.command import Told, trine
 from tests.support.members import running, trine as member

@@ -34,8 +34,8 @@ from net.store.files import is_of_a_generation, is_unfinished_copy
 from server.cluster.join_file import joined_of, text_of
 from server.configuration.clustering import Joined
 from server.configuration.dqlite import JOIN
-from server.process.recover import Directory
-from server.process.refusals import RefusedToStartError
+from server.directory.opening import Directory
+from server.directory.refusals import RefusedToStartError
 
 ASIDE: Final = "before-join-"
 REJOIN: Final = "rejoin"

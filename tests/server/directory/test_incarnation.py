@@ -16,11 +16,11 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.peers.greeter import Incarnation
 from net.store.batch import Identity
-from server.process.incarnation import founding_index
-from server.process.recover import Directory, Opened, RefusedToStartError, open_member
+from server.directory.incarnation import founding_index
+from server.directory.opening import Directory, Opened, RefusedToStartError, open_member
 from sim.consensus.engines import founders
 from sim.environment.disk import SimDisk
-from tests.server.process.test_recover import CONFIG, opened_at, put, turn
+from tests.server.directory.test_opening import CONFIG, opened_at, put, turn
 from tests.support.journals import open_journal
 
 _DRAWN = count(1_000)

@@ -9,9 +9,9 @@ import pytest
 
 from net.disk import RealDisk
 from server.configuration.clustering import Joined, KnownMember
-from server.process.recover import Directory
-from server.process.refusals import RefusedToStartError
-from server.process.rejoining import (
+from server.directory.opening import Directory
+from server.directory.refusals import RefusedToStartError
+from server.directory.rejoining import (
     LOST,
     Phase,
     Rejoin,

@@ -25,7 +25,7 @@ from net.raft.changes import change_of
 from net.store import meta
 from net.store.batch import Batch, Note
 from net.store.store import Store
-from server.process.refusals import RefusedToStartError
+from server.directory.refusals import RefusedToStartError
 
 FOUNDERS_MAX = 1_000
 FIRST_RELEASE_LIFE = 1

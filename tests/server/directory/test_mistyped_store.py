@@ -15,10 +15,10 @@ from net.store import connection, schema
 from net.store.check import check
 from net.store.column_types import COLUMNS
 from net.store.errors import StoreError
-from server.process import recover
+from server.directory import opening
+from server.directory.opening import Directory, RefusedToStartError
 from server.process.damaged_start import is_damage
-from server.process.recover import Directory, RefusedToStartError
-from tests.server.process.test_recover import opened_at, turn
+from tests.server.directory.test_opening import opened_at, turn
 from tests.support.stores import open_store
 
 STORE = "state-1.db"
@@ -61,11 +61,11 @@ def edited(sound: Path, copy: Path, statement: str) -> None:
 def test_a_value_of_a_wrong_type_is_damage(sound: Path, tmp_path: Path, statement, fault) -> None:
     edited(sound, copy := tmp_path / "d", statement)
     fault, path = f"column {fault}", str(copy / STORE)
-    assert [each.what for each in check(path, state=recover.state_faults)] == [fault]
+    assert [each.what for each in check(path, state=opening.state_faults)] == [fault]
     with pytest.raises(StoreError, match=f"is damaged: {fault}"):
         open_source(path, RealDisk(), is_hashed=False)
     with closing(open_store(str(copy))) as store, pytest.raises(StoreError, match=fault):
-        IncrementalJob(recover.load_received(store)).whole()
+        IncrementalJob(opening.load_received(store)).whole()
     with pytest.raises(RefusedToStartError, match=f"is inconsistent: {fault}") as refused:
         opened_at(copy)
     assert is_damage(refused.value, Directory(RealDisk(), str(copy), str(copy / "journal")))
@@ -78,9 +78,9 @@ def test_a_missing_column_is_damage(sound: Path, tmp_path: Path) -> None:
 
 
 def test_an_error_of_the_program_is_not_taken_for_damage(sound: Path, monkeypatch) -> None:
-    monkeypatch.setattr(recover, "facts_of", None)
+    monkeypatch.setattr(opening, "facts_of", None)
     with closing(open_store(str(sound))) as store, pytest.raises(TypeError):
-        IncrementalJob(recover.load_received(store)).whole()
+        IncrementalJob(opening.load_received(store)).whole()
 
 
 def test_the_expected_types_are_those_of_the_schema(sound: Path) -> None:

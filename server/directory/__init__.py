@@ -1,0 +1,1 @@
+"""The data directory: its files, its state, opening it, and replacing its data."""
