@@ -370,7 +370,7 @@ def restore_member(
     # Imported here, so that the other commands start without loading the member.
     from net.event_loop.founding import to_pack
     from server.backups.succession import record_origin
-    from server.encryption.directory import format_text
+    from server.directory.encryption import format_text
 
     own, members = _new_cluster(member)
     if member.wal_dir is not None:

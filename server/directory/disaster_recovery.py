@@ -43,9 +43,9 @@ from server.configuration import dqlite
 from server.configuration.atomic_files import replace_file, sync_directory
 from server.configuration.data_directories import CERTS
 from server.configuration.dqlite import NodeInfo, address_of
+from server.directory.encryption import format_text
 from server.directory.neighbours import bar_etcd
 from server.directory.opening import Directory, open_member
-from server.encryption.directory import format_text
 from server.http.control import SOCKET
 
 WORK: Final = "recovering"

@@ -65,18 +65,18 @@ from net.store.meta import (
 from net.store.scan import scan
 from net.store.store import Store
 from server.configuration.settings import flag_of
-from server.directory.identity import cluster_id
-from server.directory.incarnation import began_alone, configured_for, founding_index, identify
-from server.directory.refusals import RefusedToStartError as RefusedToStartError
-from server.encryption.directory import (
+from server.directory.disk_reports import DiskReports
+from server.directory.encryption import (
     ENCRYPTED_TEXT,
     FORMAT as FORMAT,
     FORMAT_TEXT as FORMAT_TEXT,
     encrypt_store,
     mark_encrypted,
 )
-from server.process.disk_reports import DiskReports
-from server.process.heap_pages import fetched_ahead
+from server.directory.heap_pages import fetched_ahead
+from server.directory.identity import cluster_id
+from server.directory.incarnation import began_alone, configured_for, founding_index, identify
+from server.directory.refusals import RefusedToStartError as RefusedToStartError
 
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 """Creates the engine of a member from its ID and the content of its journal."""

@@ -31,8 +31,8 @@ from server.configuration.atomic_files import replace_file, sync_directory
 from server.configuration.config import Config
 from server.configuration.data_directories import TOOK_OVER
 from server.configuration.numbers import whole
+from server.directory.encryption import format_text
 from server.directory.refusals import RefusedToStartError
-from server.encryption.directory import format_text
 from server.replacement.account import Account, Charge
 from server.replacement.checks import V2_KEYS, Predecessor, Start, Successor, findings
 

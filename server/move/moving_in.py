@@ -28,8 +28,8 @@ from net.disk import Disk, RealDisk, RealLock
 from net.store.files import state_path, sweep
 from server.configuration.atomic_files import remove_file, replace_file, sync_directory
 from server.configuration.data_directories import MOVING
+from server.directory.encryption import format_text
 from server.directory.neighbours import bar_etcd
-from server.encryption.directory import format_text
 from server.move.source_service import Manifest, Service, Unit
 
 NO_FENCE: Final = 0

@@ -14,9 +14,9 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store import connection
 from net.store.batch import Identity
+from server.directory.encryption import ENCRYPTED_TEXT
 from server.directory.opening import TRIAL, Directory, Opened, open_member
 from server.directory.refusals import RefusedToStartError
-from server.encryption.directory import ENCRYPTED_TEXT
 from sim.consensus.engines import founders
 from sim.environment.disk import SimDisk
 from sim.environment.vfs import SimVfs, deterministic_sqlite

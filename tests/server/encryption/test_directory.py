@@ -16,8 +16,8 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from net.store.encrypted_disk import EncryptedDisk
+from server.directory.encryption import decrypt
 from server.directory.opening import Directory, Opened, open_member, state_faults
-from server.encryption.directory import decrypt
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.vfs import SimVfs
 from tests.server.directory.test_opening import CONFIG, turn

@@ -5,7 +5,7 @@ import sys
 
 LOAD = """
 import threading
-from server.process.heap_pages import STEP_BYTES, STORE_BYTES_MIN, fetched_ahead
+from server.directory.heap_pages import STEP_BYTES, STORE_BYTES_MIN, fetched_ahead
 
 def resident():
     with open("/proc/self/status") as lines:

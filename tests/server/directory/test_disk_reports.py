@@ -4,7 +4,7 @@ import json
 
 from net.observe.telemetry import Logger, Sink
 from net.raft.replicator import DiskState
-from server.process.disk_reports import DiskReports
+from server.directory.disk_reports import DiskReports
 
 
 def test_an_episode_is_logged_once() -> None:
