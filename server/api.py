@@ -11,16 +11,17 @@ import click
 
 from net.backup import snapshot
 from net.backup.opening import Kind, kind_of
-from net.disk import Disk
-from net.encryption.keys import KeyMissing
+from net.disk import Disk, RealDisk
+from net.encryption.keys import KeyMissing, Keyring, KeysUnreadable
 from net.encryption.source import KeySource
+from net.store.encrypted_disk import with_keys
 from net.store.errors import StoreError
-from server.cli import client
-from server.cli.check import examine, examine_foreign
-from server.cli.keys import disk_of
-from server.cli.snapshots import NewMember, SnapshotBroken, restore_member, write_snapshot
+from server.cli.snapshots import NewMember, restore_member
+from server.client import calls
+from server.client.snapshots import SnapshotBroken, write_snapshot
 from server.configuration.config import ConfigError
 from server.configuration.parsing import Reader
+from server.directory.checking import examine, examine_foreign
 from server.embedding.configuration import Configuration, config_of, configure, settings_of
 from server.embedding.member import Member, MemberError
 
@@ -63,10 +64,10 @@ def save_snapshot(
         raise SnapshotError("cert and key belong together: give both")
     files = (None if each is None else os.fspath(each) for each in (cacert, cert, key))
     ca_file, cert_file, key_file = files
-    access = client.Access((endpoint,), ca_file, cert_file, key_file, timeout_s, login)
+    access = calls.Access((endpoint,), ca_file, cert_file, key_file, timeout_s, login)
     with _reported():
         disk = _disk(encryption_key_file)
-        write_snapshot(os.fspath(path), client.snapshot(access, endpoint), _unseen, disk)
+        write_snapshot(os.fspath(path), calls.snapshot(access, endpoint), _unseen, disk)
 
 
 def check_snapshot(path: _Path, *, encryption_key_file: _Path | None = None) -> snapshot.Status:
@@ -106,7 +107,7 @@ def restore_snapshot(
     )
     with _reported():
         return restore_member(
-            os.fspath(path), member, disk_of(config.encryption.source),
+            os.fspath(path), member, _disk_of(config.encryption.source),
             bump_revision=bump_revision, mark_compacted=bump_revision != 0,
         )  # fmt: skip
 
@@ -115,7 +116,11 @@ def _disk(key_file: _Path | None) -> Disk:
     if key_file == "":
         # An unset variable must not lead to a plain backup.
         raise SnapshotError("encryption_key_file is empty")
-    return disk_of(None if key_file is None else KeySource(os.fspath(key_file), ""))
+    return _disk_of(None if key_file is None else KeySource(os.fspath(key_file), ""))
+
+
+def _disk_of(source: KeySource | None) -> Disk:
+    return with_keys(RealDisk(), None if source is None else Keyring(source.read))
 
 
 def _unseen(task: str, done: int, total: int) -> None:
@@ -127,6 +132,7 @@ def _reported() -> Generator[None]:
     try:
         yield
     except (
-        client.CallError, click.UsageError, SnapshotBroken, StoreError, KeyMissing, OSError
+        calls.CallError, click.UsageError, SnapshotBroken, StoreError, KeyMissing, KeysUnreadable,
+        OSError,
     ) as fault:  # fmt: skip
         raise SnapshotError(str(fault)) from fault

@@ -62,7 +62,7 @@ _COMMANDS: Final = {
     "snapshot": ("server.cli.snapshots", "Save, inspect and restore snapshots."),
     "backup": ("server.cli.backup", "List, verify, fetch and prune scheduled backups."),
     "move": (
-        "server.move.command",
+        "server.cli.move",
         "Move data from etcd, kine or k8s-dqlite, or to etcd, while clients write.",
     ),
     "check": ("server.cli.check", "Check the data of a stopped member, or a snapshot, for damage."),

@@ -11,7 +11,7 @@ import os
 import re
 from typing import Final
 
-TRINE_VERSION: Final = "0.2.0"
+TRINE_VERSION: Final = "0.3.0"
 """The release. `pyproject.toml` and `.ci/package` read it here."""
 # RangeStream is served, which is what 3.7 means to kube-apiserver.
 ETCD_VERSION: Final = "3.7.0"
@@ -59,4 +59,4 @@ def _text(*path: str) -> str:
 
 
 TRINE_BUILD: Final = build_of(os.path.dirname(os.path.dirname(__file__)))
-"""What people, logs and metrics get, as `0.2.0+1a2b3c4`. Read once: a checkout may move on."""
+"""What people, logs and metrics get, as `0.3.0+1a2b3c4`. Read once: a checkout may move on."""

@@ -34,7 +34,7 @@ spec:
       securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: shard
-          image: localhost/trine:0.2.0
+          image: localhost/trine:0.3.0
           args:
             - sim
             - run
@@ -66,7 +66,7 @@ spec:
       securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: merge
-          image: localhost/trine:0.2.0
+          image: localhost/trine:0.3.0
           command: [sh, -c, trine sim merge /results/*.batch --html=/results/batch.html]
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: results, mountPath: /results}]

@@ -41,3 +41,13 @@ def _decoded(text: str | bytes) -> str:
 
 def _as_in_python(found: re.Match[str]) -> str:
     return ascii(found[0])[1:-1]
+
+
+def printable(text: str) -> str:
+    """Return a text with escapes for all that could control a terminal, or cannot be encoded."""
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def printable_bytes(data: bytes) -> str:
+    """Return the same for a part of a key."""
+    return printable(data.decode("utf-8", "backslashreplace"))

@@ -27,7 +27,7 @@ from server.archive.status import Status, status_in
 from server.archive.timeline import Cut, Timeline
 from server.archive.worker import Worker
 from server.archive.writer import Writer
-from server.backups.claim import Claim
+from server.destinations.claim import Claim
 from server.management.tables import ManagementError, Tables
 
 CLAIM_ROW: Final = "archive.claim"

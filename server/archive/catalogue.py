@@ -17,8 +17,8 @@ from typing import Final
 from attrs import frozen
 
 from server.archive.timeline import TIMELINE, Header, Position, Timeline, parse_timeline
-from server.backups.catalogue import BackupFile, backups_among, parse_name
-from server.backups.destination import UNFINISHED
+from server.destinations.catalogue import BackupFile, backups_among, parse_name
+from server.destinations.destination import UNFINISHED
 
 FOLDER: Final = "changes"
 """Where the archive lies, below the destination of the backups."""

@@ -25,7 +25,7 @@ from server.archive.segment import DamagedError, Segment
 from server.archive.storage import DamagedFileError, Storage
 from server.archive.timeline import Mark, Position, Timeline, chained
 from server.archive.wording import time_text
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 
 ANY_INDEX: Final = (1 << 63) - 1
 NEAR_MS: Final = 5_000

@@ -25,7 +25,7 @@ from server.archive.catalogue import Base
 from server.archive.reader import Archive, Point
 from server.archive.segment import DamagedError, Facts as Beside, Segment, Settings
 from server.archive.timeline import chained
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 
 UNKNOWN_TTL_S: Final = 60
 """For a lease that began and ended while no running member saw it."""

@@ -32,7 +32,7 @@ from net.encryption.cipher import Cipher
 from net.encryption.keys import Keyring, key_id_of, require_key
 from net.pb import kv_pb2, rpc_pb2
 from server.archive.timeline import Cut, Header, Mark, Timeline
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 
 MAGIC: Final = b"trinechg"
 FORMAT: Final = 1

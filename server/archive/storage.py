@@ -13,9 +13,9 @@ from attrs import evolve
 from server.archive import catalogue
 from server.archive.catalogue import FOLDER, Base, ChangesFile, Listing
 from server.archive.segment import DamagedError, Stored, split
-from server.backups.destination import Destination, open_destination
-from server.backups.errors import BackupError
 from server.configuration.backups import Location
+from server.destinations.destination import Destination, open_destination
+from server.destinations.errors import BackupError
 
 TOKEN_BYTES: Final = 4
 

@@ -12,9 +12,9 @@ from typing import Final, Protocol, TypeVar
 import trio
 
 from server.archive.storage import Storage, open_storage
-from server.backups.errors import BackupError
 from server.configuration.backups import Location
 from server.configuration.memory import size_text
+from server.destinations.errors import BackupError
 
 CALL_S_MAX: Final = 60.0
 THREADS_MAX: Final = 4

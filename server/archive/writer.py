@@ -22,7 +22,7 @@ from server.archive.status import Status
 from server.archive.storage import TOKEN_BYTES, DamagedFileError, Storage
 from server.archive.timeline import Cut, Timeline
 from server.archive.worker import Worker
-from server.backups.errors import BackupError, reason_of
+from server.destinations.errors import BackupError, reason_of
 
 GATHER_S_MIN, GATHER_S_MAX = 0.02, 1.0
 """Changes are gathered before they become deltas, which cost ten times as much to read."""

@@ -1,1 +1,1 @@
-"""Scheduled backups: schedule, verification, retention, directories and S3 buckets."""
+"""Scheduled backups: when and by whom they are taken, their verification, their succession."""

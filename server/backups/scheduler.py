@@ -31,11 +31,11 @@ from net.store.errors import StoreDamaged
 from server.archive.archiver import Archiver
 from server.archive.timeline import Timeline
 from server.archive.worker import Threads
-from server.backups.claim import Claim
-from server.backups.errors import reason_of
-from server.backups.schedule import CLOCK_SKEW_S_MAX
 from server.backups.taking import Order, Outcome
 from server.configuration.backups import BackupSettings
+from server.configuration.schedule import CLOCK_SKEW_S_MAX
+from server.destinations.claim import Claim
+from server.destinations.errors import reason_of
 from server.management.tables import ManagementError, Tables
 
 SCRATCH: Final = "backup.tmp"

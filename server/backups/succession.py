@@ -17,10 +17,10 @@ from typing import Final
 
 from attrs import asdict, frozen
 
-from server.backups.catalogue import STAMP, BackupFile, seconds_of, stamp_of
-from server.backups.destination import Destination
-from server.backups.errors import BackupError
 from server.configuration.atomic_files import replace_file
+from server.destinations.catalogue import STAMP, BackupFile, seconds_of, stamp_of
+from server.destinations.destination import Destination
+from server.destinations.errors import BackupError
 
 FILE: Final = "restored-from"
 _NOTE: Final = re.compile(rf"trine-({STAMP})-([0-9a-f]{{1,16}})-continues-([0-9a-f]{{1,16}})")

@@ -31,13 +31,13 @@ from net.store.files import wal_path
 from server.archive.catalogue import Base
 from server.archive.storage import open_storage
 from server.archive.timeline import Position, parse_timeline
-from server.backups.catalogue import UNVERIFIED, BackupFile, abandoned, backups_among, expired
-from server.backups.destination import Destination, open_destination
-from server.backups.errors import BackupError, reason_of
 from server.backups.succession import find_succession, predecessors, read_origin, successions_among
 from server.backups.verifying import content_hash, verify
 from server.configuration.backups import Location, Retention
 from server.configuration.memory import size_text
+from server.destinations.catalogue import UNVERIFIED, BackupFile, abandoned, backups_among, expired
+from server.destinations.destination import Destination, open_destination
+from server.destinations.errors import BackupError, reason_of
 
 _HEADROOM_BYTES: Final = 128 << 20
 """Stays free for the member's own writes while the copies exist."""

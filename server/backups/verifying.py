@@ -19,7 +19,7 @@ from net.store.batch import Identity
 from net.store.connection import Database
 from net.store.encrypted_disk import vfs_of
 from net.store.errors import disk_errors
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 
 _PAIR: Final = Struct(">2q")
 _CHANGE: Final = Struct(">8q")

@@ -1,1 +1,1 @@
-"""The commands: serve, status, member, snapshot, check, recover, sql, shell."""
+"""The commands: their options, their questions, and what they print."""

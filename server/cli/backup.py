@@ -24,9 +24,6 @@ from server.archive.catalogue import needless
 from server.archive.reader import NEAR_MS, Archive, Point
 from server.archive.storage import Storage, open_storage
 from server.backups import verifying
-from server.backups.catalogue import BackupFile, backups_among, expired
-from server.backups.destination import Destination
-from server.backups.errors import BackupError, reason_of
 from server.backups.succession import predecessors, successions_among
 from server.cli.backup_changes import (
     fetched_point,
@@ -43,14 +40,17 @@ from server.cli.backup_options import (
     settings_of,
 )
 from server.cli.keys import disk_of
-from server.cli.output import json_text, progress, say, table, tell
 from server.cli.times import ms_of, parse_time, time_text
 from server.configuration.atomic_files import sync_directory
 from server.configuration.backups import read_retention
 from server.configuration.encryption import KEY_FLAGS, encryption
 from server.configuration.memory import size_text
 from server.configuration.parsing import Reader
+from server.destinations.catalogue import BackupFile, backups_among, expired
+from server.destinations.destination import Destination
+from server.destinations.errors import BackupError, reason_of
 from server.doctor.wording import counted
+from server.output import json_text, progress, say, table, tell
 
 LATEST: Final = "latest"
 

@@ -15,10 +15,10 @@ from server.archive.restoring import checked_versions, write_snapshot
 from server.archive.segment import Segment
 from server.archive.timeline import Position
 from server.archive.wording import time_text
-from server.backups.errors import BackupError, reason_of
 from server.backups.verifying import hash_after_restore
-from server.cli.output import table, tell
 from server.configuration.memory import size_text
+from server.destinations.errors import BackupError, reason_of
+from server.output import table, tell
 
 
 def stretches_table(stretches: Sequence[Stretch]) -> str:

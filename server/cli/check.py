@@ -9,42 +9,24 @@ from __future__ import annotations
 import fcntl
 import os
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from typing import Final
 
-import attrs
 import click
 
-from core.model.members import BrokenMemberError, from_rows
-from core.mvcc.loading import BrokenStateError, load
-from net import journal
-from net.backup import snapshot
-from net.backup.etcd_source import EtcdDirectory
-from net.backup.opening import Kind, has_hash, kind_of, open_source
-from net.disk import Disk, RealDisk
+from net.backup.opening import Kind, kind_of
 from net.encryption.keys import KeyMissing
-from net.observe.excerpts import excerpt
-from net.store import check as store_check
-from net.store.encrypted_disk import keyring_of, require_store_keys
 from net.store.encrypted_file import BlockDamaged
 from net.store.errors import StoreError
-from server.cli.k8s_dqlite import readable
 from server.cli.keys import given_disk, key_options
-from server.cli.output import Advance, json_text, progress, say, tell
-from server.directory.opening import state_faults
+from server.client.k8s_dqlite import readable
+from server.directory.checking import (
+    examine,
+    examine_foreign,
+)
+from server.output import json_text, progress, say, tell
 
-JOURNAL_DIRECTORY: Final = "journal"
 LOCK_FILE: Final = "LOCK"
-
-
-@attrs.frozen
-class Found:
-    """One finding: in which part, and whether it is damage or only information."""
-
-    part: str
-    what: str
-    is_damage: bool
 
 
 @click.command()
@@ -99,36 +81,6 @@ def check(path: str, wal_dir: str | None, write_out: str) -> None:
     sys.exit(1 if damage else 0)
 
 
-def member_faults(rows: Sequence[tuple[int, bytes]]) -> Iterator[str]:
-    """Yield errors in a store's member list: each must be readable, and at least one a voter."""
-    try:
-        members, _ = from_rows(rows)
-    except BrokenMemberError as error:
-        yield str(error)
-        return
-    if members and not any(member.votes for member in members.values()):
-        yield f"no voter among {len(members)} members"
-
-
-def examine_foreign(path: str, disk: Disk) -> Iterator[Found]:
-    """Check data of etcd, kine or k8s-dqlite; yield the findings."""
-    is_hashed = os.path.isfile(path) and has_hash(path, disk)
-    try:
-        with closing(open_source(path, disk, is_hashed=is_hashed)) as source:
-            rows = list(source.rows())
-            state, _ = load(source.facts(), rows)
-            if isinstance(source, EtcdDirectory) and source.torn_end:
-                yield Found("log", source.torn_end, is_damage=source.may_lack_commits)
-    except StoreError as fault:
-        yield Found("data", str(fault), is_damage=True)
-        return
-    except BrokenStateError as fault:
-        yield Found("data", excerpt(str(fault)), is_damage=True)
-        return
-    what = f"{len(state.index.live)} keys at revision {state.revision}, with a consistent history"
-    yield Found(source.name, what, is_damage=False)
-
-
 def _is_in_use(directory: str) -> bool:
     """Whether a member holds the lock of a directory; the check changes nothing."""
     try:
@@ -142,52 +94,3 @@ def _is_in_use(directory: str) -> bool:
     finally:
         os.close(descriptor)
     return False
-
-
-def examine(
-    path: str, wal_dir: str | None, advance: Advance, disk: Disk | None = None
-) -> Iterator[Found]:
-    """Yield what is found in a data directory or in one file. Raises KeyMissing."""
-    disk = disk or RealDisk()
-    if os.path.isdir(path):
-        require_store_keys(disk, path)
-        yield from _store(path, advance, disk)
-        yield from _journal(wal_dir or os.path.join(path, JOURNAL_DIRECTORY), disk)
-        return
-    try:
-        with closing(disk.open(path, writable=False)) as file:
-            is_store = path.endswith(".db") and file.size_bytes() % 512 == 0
-        digest = None if is_store else snapshot.verify(path, disk=disk)
-    except StoreError as fault:
-        yield Found("snapshot", str(fault), is_damage=True)
-        return
-    if digest is not None:
-        yield Found("snapshot", f"its SHA-256 matches: {digest.hex()}", is_damage=False)
-    yield from _store(path, advance, disk)
-
-
-def _store(path: str, advance: Advance, disk: Disk) -> Iterator[Found]:
-    notes: list[str] = []
-    findings = store_check.check(
-        path,
-        progress=advance,
-        disk=disk,
-        members=member_faults,
-        state=state_faults,
-        note=notes.append,
-    )
-    yield from (Found("store pages", note, is_damage=False) for note in notes)
-    for finding in findings:
-        yield Found(f"store {finding.check}", finding.what, is_damage=True)
-    if not findings:
-        yield Found("store", "pages, structure and history are consistent", is_damage=False)
-
-
-def _journal(directory: str, disk: Disk) -> Iterator[Found]:
-    if not os.path.isdir(directory):
-        what = f"{directory} is missing: normal after a restore, else the newest changes are lost"
-        yield Found("journal", what, is_damage=False)
-        return
-    for finding in journal.inspect(RealDisk(), directory, keyring_of(disk)):
-        what = f"{os.path.basename(finding.path)} at {finding.offset}: {finding.text}"
-        yield Found("journal", what, is_damage=finding.is_damage)

@@ -16,12 +16,14 @@ import click
 
 from core.model.keys import prefix_end
 from net.pb import doctor_pb2, rpc_pb2
-from server.cli.client import Access, CallError, access_of, access_options, call
+from net.store.escaping import printable
+from server.cli.client import access_of, access_options
 from server.cli.examining import examine, examine_all, waiting
-from server.cli.output import tell
+from server.client.calls import Access, CallError, call
 from server.configuration.memory import size_text
-from server.doctor.facts import Facts, printable
+from server.doctor.facts import Facts
 from server.doctor.wording import counted
+from server.output import tell
 
 WORK_S: Final = 600
 """Added to the timeout of requests whose work grows with the store."""

@@ -10,10 +10,10 @@ from typing import Final
 import click
 
 from net.observe import duration
-from server.cli.output import json_text, table, tell
 from server.cli.shell import places_of
 from server.cluster.admin_client import ReachError, RefusedError, ask
-from server.http.documents import Fields
+from server.configuration.documents import Fields
+from server.output import json_text, table, tell
 from server.trust.errors import TrustError
 from server.trust.names import checked_name
 

@@ -7,13 +7,14 @@ from typing import Final
 import attrs
 import click
 
-from net.store.escaping import escaped
-from server.cli.client import Access, CallError, access_of, access_options
+from net.store.escaping import escaped, printable
+from server.cli.client import access_of, access_options
 from server.cli.examining import Answers, examine, examine_all, waiting
-from server.cli.output import json_text, table
+from server.client.calls import Access, CallError
 from server.doctor import tables
 from server.doctor.diagnosis import Finding, diagnose, headline, verdict, worst_first
-from server.doctor.facts import Facts, printable, to_json
+from server.doctor.facts import Facts, to_json
+from server.output import json_text, table
 
 _COLOURS: Final = {"critical": "red", "warning": "yellow", "healthy": "green", "note": None}
 

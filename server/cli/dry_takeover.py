@@ -3,13 +3,13 @@
 from net.disk import DiskLocked
 from net.store.errors import StoreError
 from server.cli.keys import disk_of
-from server.cli.output import say, tell
 from server.configuration.config import Config, ConfigError
 from server.configuration.data_directories import has_etcd_database
 from server.configuration.memory import size_text
 from server.configuration.preflight import is_begun
 from server.directory.refusals import RefusedToStartError
 from server.directory.takeover import rehearse
+from server.output import say, tell
 
 
 def require_etcds_directory(data_dir: str) -> None:

@@ -27,11 +27,11 @@ from net.store.conversion import convert_file
 from net.store.encrypted_disk import EncryptedDisk, keyring_of, require_store_keys
 from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
-from server.cli.output import json_text, progress, table, tell
 from server.cli.service import installed_service
 from server.directory.opening import state_faults
 from server.encryption import directory
 from server.encryption.inventory import DAMAGED, PLAIN, keys_needed
+from server.output import json_text, progress, table, tell
 
 
 @click.group()

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.status import Status
 
 from net.pb import doctor_pb2 as pb
-from server.cli.client import Access, CallError, call
+from server.client.calls import Access, CallError, call
 from server.doctor.facts import VOTER, Facts, from_json
 
 EXAMINING_S: Final = 5

@@ -14,16 +14,9 @@ import click
 
 from net.pb import rpc_pb2 as pb
 from net.store.escaping import escaped
-from server.cli.client import (
-    Access,
-    CallError,
-    access_of,
-    access_options,
-    call,
-    reachable,
-    status as ask_status,
-)
-from server.cli.output import fields, json_text, table, tell
+from server.cli.client import access_of, access_options
+from server.client.calls import Access, CallError, call, reachable, status as ask_status
+from server.output import fields, json_text, table, tell
 
 COLUMNS: Final = ("ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER")
 _ANSWER = TypeVar("_ANSWER")

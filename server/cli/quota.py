@@ -14,9 +14,10 @@ from google.protobuf.message import Message
 
 from core.quotas.limits import prefix_fault, size_fault, size_text
 from net.pb import quota_pb2 as pb
-from server.cli.client import Access, CallError, access_of, access_options, call, reachable
+from server.cli.client import access_of, access_options
 from server.cli.examining import waiting
-from server.cli.output import json_text, say, table, tell
+from server.client.calls import Access, CallError, call, reachable
+from server.output import json_text, say, table, tell
 
 COLUMNS: Final = ("PREFIX", "LIMIT", "USED", "USED %", "KEYS", "REFUSED", "SET BY")
 COUNT_S_MAX: Final = 120.0

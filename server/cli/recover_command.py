@@ -23,7 +23,6 @@ from net.journal import JournalDamaged, JournalUnreadable
 from net.store.errors import StoreError
 from server.cli.directory_options import chosen_directory, directory_options
 from server.cli.keys import given_disk, key_options
-from server.cli.output import say, tell
 from server.cli.snapshots import anew_options
 from server.configuration.data_directories import TRINE, around, owner_of
 from server.configuration.memory import size_text
@@ -42,6 +41,7 @@ from server.directory.disaster_recovery import (
 from server.directory.neighbours import bar_etcd
 from server.directory.opening import RefusedToStartError
 from server.directory.raising import NEVER, Raised, Raising, note_of, read_note, write_note
+from server.output import say, tell
 
 
 @click.command()

@@ -10,8 +10,8 @@ import click
 from net.disk import RealDisk
 from net.peers.consent import Consent
 from server.cli.directory_options import chosen_directory, directory_options
-from server.cli.output import say, tell
 from server.configuration.data_directories import TRINE, around, owner_of
+from server.output import say, tell
 
 
 @click.command()

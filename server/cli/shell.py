@@ -21,7 +21,6 @@ from core.management.database import DATABASE as MANAGEMENT
 from net.store.connection import SqlRow
 from net.store.escaping import escaped
 from net.transport.tls import TlsOptions
-from server.cli.output import say, tell
 from server.cli.tabular import indented, tabular
 from server.cluster.admin_client import (
     Place,
@@ -34,10 +33,11 @@ from server.cluster.admin_client import (
 )
 from server.configuration import control_socket
 from server.configuration.clustering import KnownMember
+from server.configuration.documents import Fields
 from server.configuration.dqlite import ROLES, DqliteFileError, address_of, node_of, read_cluster
 from server.configuration.text_file import TextFileError, read_text
-from server.http.documents import Fields
 from server.management.sql_limits import MEMBER_S_MAX
+from server.output import say, tell
 
 Format = Literal["tabular", "json"]
 _COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])

@@ -6,13 +6,11 @@ that the member sent, syncs and renames; a save that fails leaves nothing behind
 
 from __future__ import annotations
 
-import hashlib
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing, suppress
-from typing import Final, Literal, NamedTuple, NoReturn, TypeVar
+from collections.abc import Callable, Iterator
+from typing import Literal, NamedTuple, NoReturn, TypeVar
 
 import click
 
@@ -23,16 +21,16 @@ from net.backup.snapshot import (
     restore as restore_store,
     status as look,
 )
-from net.disk import Disk, File, RealDisk
+from net.disk import Disk
 from net.encryption.keys import KeyMissing
-from net.pb import rpc_pb2
 from net.store.batch import Identity
 from net.store.errors import StoreError
 from server.cli.cautions import above_default_quota, left_behind
-from server.cli.client import CallError, access_of, access_options, snapshot as receive
-from server.cli.k8s_dqlite import readable
+from server.cli.client import access_of, access_options
 from server.cli.keys import given_disk, key_options
-from server.cli.output import Advance, json_text, progress, table, tell
+from server.client.calls import CallError, snapshot as receive
+from server.client.k8s_dqlite import readable
+from server.client.snapshots import FORMAT, SnapshotBroken, write_snapshot
 from server.configuration.atomic_files import replace_file
 from server.configuration.data_directories import CERTS, owner_of
 from server.configuration.memory import size_text
@@ -41,11 +39,8 @@ from server.configuration.urls import UrlError, advertised
 from server.directory import identity
 from server.directory.neighbours import bar_etcd
 from server.directory.raising import Raised, Raising, read_note, write_note
+from server.output import json_text, progress, table, tell
 from server.replacement.account import Account
-
-TRAILER_BYTES: Final = 32
-FORMAT: Final = "trine-snapshot-format", "trine"
-"""The metadata that asks a member for Trine's own format: see `net.etcd.maintenance`."""
 
 Command = TypeVar("Command", bound=Callable[..., object])
 
@@ -113,54 +108,6 @@ def save(
     except OSError as fault:
         _fail("save", f"cannot write {path}: {fault.strerror}.")
     click.echo(f"Snapshot saved at {path} ({size_text(size)})")
-
-
-class SnapshotBroken(Exception):
-    """A member sent an incomplete snapshot; the text says what is wrong."""
-
-
-def write_snapshot(
-    path: str, parts: Iterable[rpc_pb2.SnapshotResponse], advance: Advance, disk: Disk | None = None
-) -> int:
-    """Write the parts to `path`, completely or not at all; return the size in bytes.
-
-    Raises SnapshotBroken, OSError, and what `parts` raises; then nothing is left behind.
-    """
-    unfinished = f"{path}.part"
-    # A file from an earlier attempt would keep its permissions.
-    with suppress(FileNotFoundError):
-        os.unlink(unfinished)
-    try:
-        with closing((disk or RealDisk()).create(unfinished)) as file:
-            size = _receive(file, parts, advance)
-            file.datasync()
-        os.rename(unfinished, path)
-    finally:
-        if os.path.exists(unfinished):
-            os.unlink(unfinished)
-    directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
-    return size
-
-
-def _receive(file: File, parts: Iterable[rpc_pb2.SnapshotResponse], advance: Advance) -> int:
-    digest, tail, size = hashlib.sha256(), b"", 0
-    for part in parts:
-        file.write(size, part.blob)
-        size += len(part.blob)
-        # The last 32 bytes are the digest of all before them, so they are held back from it.
-        data = tail + part.blob
-        digest.update(data[:-TRAILER_BYTES])
-        tail = data[-TRAILER_BYTES:]
-        advance("saving", size, size + part.remaining_bytes)
-    if size <= TRAILER_BYTES:
-        raise SnapshotBroken("the member sent no snapshot.")
-    if tail != digest.digest():
-        raise SnapshotBroken("the data does not match its SHA-256; try again.")
-    return size
 
 
 @snapshot.command()

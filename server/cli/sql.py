@@ -22,7 +22,6 @@ from net.store.errors import StoreError
 from net.store.rendering import Mode, lines, mode_of
 from net.store.sql import Console, statements
 from server.cli.keys import given_disk, key_options
-from server.cli.output import tell
 from server.cli.shell import (
     DATABASE,
     DATABASES,
@@ -36,6 +35,7 @@ from server.cli.shell import (
 from server.cluster.admin_client import Place, ReachError
 from server.management.sql import derived
 from server.management.sql_limits import memory_for, memory_limited, time_limited
+from server.output import tell
 
 _MODES: Final = get_args(Mode)
 REMOTE_S: Final = 30.0

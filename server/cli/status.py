@@ -9,9 +9,10 @@ import click
 
 from net.pb import doctor_pb2, rpc_pb2
 from net.store.escaping import escaped
-from server.cli.client import Access, CallError, access_of, access_options, status as ask
-from server.cli.output import fields, json_text, table, tell
+from server.cli.client import access_of, access_options
+from server.client.calls import Access, CallError, status as ask
 from server.configuration.memory import size_text
+from server.output import fields, json_text, table, tell
 
 COLUMNS: Final = (
     "ENDPOINT",

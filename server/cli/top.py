@@ -15,21 +15,16 @@ import click
 
 from core.model.errors import PERMISSION_REFUSED, USER_EMPTY
 from net.pb import doctor_pb2 as pb
-from server.cli.client import (
-    DURATION,
-    Access,
-    CallError,
-    Connection,
-    access_of,
-    access_options,
-    connected,
-)
+from net.store.escaping import printable
+from server.cli.client import DURATION, access_of, access_options
 from server.cli.examining import EXAMINING_S
-from server.cli.output import json_text, tell
 from server.cli.terminal import is_screen, whole_screen
 from server.cli.top_screen import KEYS, Line, report, screen, sorted_rows
+from server.client.calls import Access, CallError, Connection, connected
+from server.client.failover import Failover, NoAnswerError
 from server.doctor.activity import Activity, Row
-from server.doctor.facts import from_json, printable, to_json
+from server.doctor.facts import from_json, to_json
+from server.output import json_text, tell
 
 INTERVAL_S: Final = 2.0
 _KEYS_S: Final = 0.1
@@ -90,19 +85,27 @@ def _answers(access: Access, interval_s: float) -> Iterator[Activity | str]:
     """
     patient = attrs.evolve(access, timeout_s=access.timeout_s + EXAMINING_S)
     while True:
-        faults: list[str] = []
-        for endpoint in access.endpoints:
-            try:
-                with connected(patient, endpoint) as member:
-                    while True:
-                        due_s = time.monotonic() + interval_s
-                        yield _activity(member)
-                        faults.clear()
-                        time.sleep(max(0.0, due_s - time.monotonic()))
-            except CallError as fault:
-                faults.append(_explained(endpoint, fault))
-        yield printable("; ".join(faults))
+        try:
+            yield from _activities(patient, interval_s)
+        except NoAnswerError as end:
+            yield printable("; ".join(_explained(*each) for each in end.faults.items()))
         time.sleep(interval_s)
+
+
+def _activities(access: Access, interval_s: float) -> Iterator[Activity]:
+    """Yield the figures until all endpoints have failed in a row. Raises NoAnswerError."""
+    failover = Failover(access.endpoints)
+    while True:
+        endpoint = failover.next_endpoint()
+        try:
+            with connected(access, endpoint) as member:
+                while True:
+                    due_s = time.monotonic() + interval_s
+                    yield _activity(member)
+                    failover.note_answer()
+                    time.sleep(max(0.0, due_s - time.monotonic()))
+        except CallError as fault:
+            failover.note_failure(endpoint, fault, patience_s=0)
 
 
 def _activity(member: Connection) -> Activity:

@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 from rich.cells import cell_len, set_cell_size
 
+from net.store.escaping import printable
 from server.configuration.memory import size_text
 from server.doctor.activity import ORDERS, Activity, Limit, Row
 from server.doctor.diagnosis import QUOTA_WARNING_PERCENT
-from server.doctor.facts import printable
 from server.doctor.tables import NOTHING, limit_text, resource_text, watchers_caption
 from server.doctor.wording import counted, percent, rate_text
 

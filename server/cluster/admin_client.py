@@ -22,7 +22,7 @@ import attrs
 from net.transport.certificates import key_fingerprint
 from net.transport.tls import TlsConfigError, TlsOptions, dialling_context, fingerprint_of
 from server.configuration.clustering import KnownMember
-from server.http.documents import Fields, unlisted
+from server.configuration.documents import Fields, unlisted
 
 ANSWER_BYTES_MAX: Final = 64 << 20
 

@@ -26,12 +26,12 @@ import trio
 from net.disk import RealDisk
 from net.observe.telemetry import Logger
 from server.cluster.admin_client import Place, ReachError, ask, ask_whole, view_of
-from server.cluster.join_file import joined_of, text_of
 from server.configuration.atomic_files import replace_file
 from server.configuration.clustering import Joined, Joining, KnownMember
 from server.configuration.config import Config
 from server.configuration.dqlite import JOIN
 from server.configuration.storage_directory import look
+from server.directory.join_file import joined_of, text_of
 from server.http.control import CLUSTER_ID_HEADER
 
 ASK_S_MAX: Final = 12.0
@@ -171,10 +171,7 @@ def _known_urls(config: Config) -> Iterator[str]:
         scheme = config.advertise_peer[0].partition("://")[0]
         yield from (f"{scheme}://{address}" for address in look(config.data_dir).cluster)
     if config.trust is not None:
-        from server.trust.member_files import MemberFiles  # Only a cluster with tokens loads it.
-
-        for urls in MemberFiles.of(config.data_dir).copy().urls.values():
-            yield from urls
+        yield from config.trust.copied_urls()
 
 
 def _listing(config: Config, url: str) -> tuple[int, tuple[KnownMember, ...]]:

@@ -12,7 +12,7 @@ from net.observe import duration
 from server.configuration.parsing import Reader
 
 if TYPE_CHECKING:
-    from server.backups.schedule import Schedule
+    from server.configuration.schedule import Schedule
 
 S3_SCHEME: Final = "s3://"
 S3_FLAGS: Final = (
@@ -80,7 +80,7 @@ def backup_settings(read: Reader) -> BackupSettings | None:
             read.wrong("backup-dir", 'also give --backup-schedule, such as "0 */6 * * *"')
         return None
     # Imported here, so that a member without backups starts sooner.
-    from server.backups.schedule import Schedule
+    from server.configuration.schedule import Schedule
 
     location, retention = read_location(read), read_retention(read)
     timeout_ms = read.milliseconds("backup-timeout", least=1, most=1000 * _DAY_S)

@@ -20,6 +20,7 @@ from net.observe.excerpts import excerpt
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
 from server.configuration import control_socket
+from server.configuration.access import Access
 from server.configuration.authentication import Authentication, auth_notices, authentication
 from server.configuration.backups import BackupSettings, backup_settings
 from server.configuration.clustering import Joined, Joining, PeerMember, peering
@@ -34,7 +35,6 @@ from server.configuration.quotas import Quotas, quotas
 from server.configuration.settings import Notice, Settings, flag_of
 from server.configuration.transport import cipher_notices, client_tls
 from server.configuration.urls import UrlError, is_everywhere, listening
-from server.http.access import Access
 
 if TYPE_CHECKING:
     from server.trust.join_token import JoinToken

@@ -37,12 +37,12 @@ from net.store.batch import Batch, Identity, Meta, unsigned
 from net.store.encrypted_disk import store_disk, vfs_of
 from net.store.sql import open_newest
 from net.store.store import Store
-from server.backups.catalogue import seconds_of
 from server.backups.succession import record_predecessor
 from server.configuration import dqlite
 from server.configuration.atomic_files import replace_file, sync_directory
 from server.configuration.data_directories import CERTS
 from server.configuration.dqlite import NodeInfo, address_of
+from server.destinations.catalogue import seconds_of
 from server.directory.encryption import format_text
 from server.directory.neighbours import bar_etcd
 from server.directory.opening import Directory, open_member

@@ -31,9 +31,9 @@ from net.peers.consent import Consent
 from net.peers.known_members import NAME as ACQUAINTANCES
 from net.store.encrypted_disk import plain_of
 from net.store.files import is_of_a_generation, is_unfinished_copy
-from server.cluster.join_file import joined_of, text_of
 from server.configuration.clustering import Joined
 from server.configuration.dqlite import JOIN
+from server.directory.join_file import joined_of, text_of
 from server.directory.opening import Directory
 from server.directory.refusals import RefusedToStartError
 

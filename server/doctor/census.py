@@ -10,8 +10,9 @@ import trio
 from core.mvcc import usage as core_usage
 from core.node import Node
 from core.quotas.resources import resource_of
+from net.store.escaping import printable_bytes
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
-from server.doctor.facts import Prefix, Usage, printable_bytes
+from server.doctor.facts import Prefix, Usage
 from server.doctor.wording import percent
 
 PATIENCE_S: Final = 2.0

@@ -10,16 +10,9 @@ from typing import Final, Literal, NamedTuple
 
 from core.cluster.disputes import Matter
 from core.model.limits import LEASE_COST_BYTES, VERSION_COST_BYTES
+from net.store.escaping import printable
 from server.configuration.memory import NEAR_LIMIT_PERCENT, size_text
-from server.doctor.facts import (
-    MEMBER_CERTIFICATE,
-    OLDER_RELEASE,
-    VOTER,
-    Facts,
-    Member,
-    Vitals,
-    printable,
-)
+from server.doctor.facts import MEMBER_CERTIFICATE, OLDER_RELEASE, VOTER, Facts, Member, Vitals
 from server.doctor.history import DAY_S, RECENT_S
 from server.doctor.wording import counted, percent, prefix_text, span_text
 

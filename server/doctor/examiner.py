@@ -18,10 +18,11 @@ from core.mvcc.usage import history_bytes, uncompacted_revisions
 from net.event_loop.driver import Driver
 from net.peers.hello import Contact
 from net.peers.mesh import Roster
+from net.store.escaping import printable
 from server.cluster.admin_client import ReachError, UnknownPathError, ask
 from server.cluster.joining import peer_place
 from server.configuration.config import Config
-from server.doctor.facts import OLDER_RELEASE, Alarm, Facts, Member, Vitals, from_json, printable
+from server.doctor.facts import OLDER_RELEASE, Alarm, Facts, Member, Vitals, from_json
 from server.doctor.vitals import Instruments, client_certificate_ends
 from server.doctor.watchers import Watchers
 from server.http.endpoint import VITALS_PATH, WATCHERS_PATH

@@ -9,6 +9,7 @@ from functools import cache
 from types import UnionType
 from typing import Any, Final, NamedTuple, TypeVar, cast, get_args, get_origin, get_type_hints
 
+from net.store.escaping import printable
 from server.doctor.activity import Activity
 
 T = TypeVar("T")
@@ -225,16 +226,6 @@ def to_json(value: object) -> object:
 def from_json(kind: type[T], document: object) -> T:
     """Return the value that `to_json` was given. Raises TypeError for any other document."""
     return cast("T", _parsed(kind, document))
-
-
-def printable(text: str) -> str:
-    """Return a text with escapes for all that could control a terminal, or cannot be encoded."""
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
-
-
-def printable_bytes(data: bytes) -> str:
-    """Return the same for a part of a key."""
-    return printable(data.decode("utf-8", "backslashreplace"))
 
 
 _fields_of = cache(get_type_hints)

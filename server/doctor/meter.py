@@ -16,11 +16,11 @@ from core.mvcc.superseded import framed_size
 from core.node import Node
 from core.quotas.report import Count, LimitUse
 from core.quotas.resources import resource_of
+from net.store.escaping import printable_bytes
 from server.doctor.activity import ORDERS, Activity, Limit, Rewritten, Row
-from server.doctor.facts import printable_bytes
-from server.doctor.readings import Reading, Readings, fullest
 from server.doctor.watchers import Watchers, count_watchers, digest_of
 from server.doctor.writers import find_writers, most_rewritten, sample_changes
+from server.management.readings import Reading, Readings, fullest
 
 ROWS_PER_ORDER: Final = 100
 LIMITS_MAX: Final = 100

@@ -19,6 +19,7 @@ from net.etcd.maintenance import DoctorRequest
 from net.pb import doctor_pb2 as pb
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
+from server.configuration.documents import document
 from server.doctor.activity import Activity
 from server.doctor.census import Census
 from server.doctor.examiner import Examiner
@@ -26,9 +27,8 @@ from server.doctor.facts import Facts, to_json
 from server.doctor.history import History
 from server.doctor.meter import Meter
 from server.doctor.page import status_page
-from server.doctor.readings import Readings
-from server.http.documents import document
 from server.http.endpoint import VITALS_PATH, WATCHERS_PATH
+from server.management.readings import Readings
 
 WAITING_MAX: Final = 16
 """Each of pages, calls and members' questions: readers of the page cannot shut out doctor."""

@@ -2,10 +2,11 @@
 
 from typing import Final, NamedTuple
 
+from net.store.escaping import printable
 from server.configuration.memory import size_text
 from server.doctor.activity import ORDERS, Activity, Row
 from server.doctor.diagnosis import clock_offset_ms
-from server.doctor.facts import VOTER, Facts, Member, Prefix, printable
+from server.doctor.facts import VOTER, Facts, Member, Prefix
 from server.doctor.wording import counted, percent, prefix_text, rate_text, span_text
 
 NOTHING: Final = "-"

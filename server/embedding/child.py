@@ -19,12 +19,12 @@ import attrs
 from net.disk import keep_private
 from net.native import twins
 from net.observe.telemetry import FATAL, Logger
-from server.cli.serve import checked_config, run_logged
 from server.configuration.config import ConfigError
 from server.configuration.logs import open_log
 from server.embedding.configuration import settings_of
 from server.guards import refusal
 from server.process.arenas import share_heap
+from server.process.starting import checked_config, run_logged
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
 

@@ -10,11 +10,11 @@ from collections.abc import Sequence
 
 import attrs
 
-from server.cli.serve import uses_tokens
 from server.configuration.arguments import ArgumentError, ConfigFileError, read_arguments
 from server.configuration.config import Config, ConfigError, configure as read_config
 from server.configuration.settings import ALL_FLAGS, Settings, gather
 from server.configuration.text_file import read_text
+from server.process.starting import uses_tokens
 
 Value = str | int | float | bool | os.PathLike[str] | Sequence[str]
 

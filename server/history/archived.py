@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from server.archive import reader
 from server.archive.catalogue import Stretch
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 from server.history.changes import Change, Keys
 from server.history.marks import Period
 

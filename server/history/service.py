@@ -7,7 +7,7 @@ from typing import Final
 from net.etcd.maintenance import DoctorRequest
 from net.observe.telemetry import Logger
 from net.pb import history_pb2 as pb
-from server.process.timekeeper import Timekeeper
+from server.history.timekeeper import Timekeeper
 
 SCOPE_CHARS_MAX: Final = 300
 

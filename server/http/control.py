@@ -45,8 +45,7 @@ from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Rol
 from server.configuration import control_socket
 from server.configuration.clustering import KnownMember
 from server.configuration.config import Config
-from server.configuration.dqlite import address_of
-from server.http.documents import (
+from server.configuration.documents import (
     Fields,
     WrongRequestError,
     body_of,
@@ -58,6 +57,7 @@ from server.http.documents import (
     text_in,
     urls_of,
 )
+from server.configuration.dqlite import address_of
 from server.http.peer_rules import change_refusal, page_refusal, sql_refusal
 
 SOCKET: Final = control_socket.SOCKET

@@ -34,8 +34,8 @@ from net.transport.http1 import (
 )
 from net.transport.listen import PeerInfo, Role
 from net.transport.reactor import Reactor
+from server.configuration.access import Access
 from server.http import debug_vars, health
-from server.http.access import Access
 from server.http.control import Control
 from server.http.scrapes import Scrapes
 from server.version import ETCD_VERSION

@@ -15,8 +15,8 @@ from prometheus_client.registry import Collector
 from core.node import Node
 from core.quotas.report import Count, LimitUse, Report
 from core.quotas.resources import resource_of
-from server.doctor.facts import printable_bytes
-from server.doctor.readings import fullest
+from net.store.escaping import printable_bytes
+from server.management.readings import fullest
 
 LARGEST: Final = 20
 BUSIEST: Final = 10

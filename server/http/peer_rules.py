@@ -16,7 +16,7 @@ from net.transport.listen import PeerInfo, is_address
 from server.configuration.authorities import shares_authority
 from server.configuration.clustering import is_local
 from server.configuration.config import Config
-from server.http.documents import fault
+from server.configuration.documents import fault
 
 _USERS: Final = "users are enabled"
 _ON_THE_MACHINE: Final = "run trine shell --data-dir DIR on the member's machine"

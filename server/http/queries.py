@@ -23,7 +23,7 @@ from net.store.children import python_environment
 from net.store.encrypted_disk import keyring_of
 from net.store.errors import StoreError
 from net.transport.http1 import Http1Response
-from server.http.documents import JSON, fault
+from server.configuration.documents import JSON, fault
 from server.management import sql_process
 from server.management.sql_limits import MEMBER_S_MAX, memory_for, too_slow
 

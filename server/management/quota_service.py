@@ -34,7 +34,7 @@ from net.etcd.maintenance import DoctorRequest
 from net.observe.telemetry import Logger
 from net.pb import quota_pb2 as pb
 from net.transport.boundary import FAILED, Boundary
-from server.doctor.readings import sliced_report
+from server.management.readings import sliced_report
 from server.management.tables import ManagementError, Tables
 
 WAITING_MAX: Final = 16

@@ -23,12 +23,12 @@ from net.faultpoint import faultpoint
 from net.store import connection
 from net.store.batch import Identity, Meta
 from net.store.files import state_path
-from server.cli.client import Access, CallError, reachable
-from server.cli.output import tell
+from server.client.calls import Access, CallError, reachable
 from server.move.moving_in import NO_FENCE, Move, Target
 from server.move.running_etcd import MoveError, fence, unfence
 from server.move.source_service import Service, ServiceError, Unit
 from server.move.sources.running import Change, Running
+from server.output import tell
 from server.replacement.account import Account, Charge
 from server.replacement.checks import Predecessor, Successor, findings
 

@@ -20,7 +20,7 @@ from core.mvcc.following import Ending, Reported
 from core.mvcc.state import NOT_COMPACTED
 from net.backup.source import OvertakenError
 from net.pb import auth_pb2, kv_pb2, rpc_pb2 as pb
-from server.cli.client import Access, CallError, Connection, connected, reachable
+from server.client.calls import Access, CallError, Connection, connected, reachable
 
 _COMPACTED: Final = "required revision has been compacted"
 _ALL: Final = b"\0"

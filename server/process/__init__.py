@@ -1,1 +1,1 @@
-"""A member's process: start, recovery, identity of its directory, disk space, stop."""
+"""The running member: its start, its background tasks, and its stop."""

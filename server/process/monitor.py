@@ -25,9 +25,10 @@ from server.configuration.config import Config
 from server.configuration.memory import memory_use
 from server.directory.opening import Directory, Opened, restored_for
 from server.doctor.history import SAMPLE_S
-from server.doctor.readings import Readings
 from server.doctor.vitals import Instruments
+from server.history.timekeeper import CONFIRM_MS, Timekeeper
 from server.http.endpoint import HttpEndpoint
+from server.management.readings import Readings
 from server.management.tables import Tables
 from server.process.blocked_threads import BlockedThreads
 from server.process.huge_pages import HugePages
@@ -35,7 +36,6 @@ from server.process.low_memory import LowMemory
 from server.process.low_storage import LowStorage, free_bytes
 from server.process.peering import LogRoster, first_contacts
 from server.process.quota_log import QuotaLog
-from server.process.timekeeper import CONFIRM_MS, Timekeeper
 
 if TYPE_CHECKING:
     from server.doctor.service import DoctorService

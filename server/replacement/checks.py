@@ -18,13 +18,13 @@ from core.quotas.limits import limits_of
 from core.quotas.resources import Resource, resource_of
 from net.observe.excerpts import excerpt
 from net.observe.telemetry import SILENT
+from net.store.escaping import printable_bytes
 from net.transport.listen import ListenError, ListenUrl, listen
 from net.transport.tls import ServerTls, TlsConfigError
 from server.configuration.config import Config
 from server.configuration.logs import unwritable_files
 from server.configuration.memory import memory_limit, needed_bytes, size_text
 from server.configuration.preflight import address_of
-from server.doctor.facts import printable_bytes
 from server.replacement.account import Charge
 from server.replacement.handshake import Credentials, handshake_fault
 

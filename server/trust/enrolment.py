@@ -17,8 +17,8 @@ from net.transport.listen import ListenUrl, listen
 from server.cluster.admin_client import Place, ReachError, RefusedError, WrongKeyError, ask
 from server.cluster.joining import RETRY_S, remember, remembered
 from server.configuration.config import Config
+from server.configuration.documents import Fields
 from server.configuration.preflight import is_begun
-from server.http.documents import Fields
 from server.trust.authority import Authority, PrivateKey, public_text, read_private, sign
 from server.trust.errors import TrustError
 from server.trust.join_token import JoinToken, claim_of

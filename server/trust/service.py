@@ -35,8 +35,7 @@ from core.model.members import MemberRole
 from core.model.operations import MemberAdd
 from net.transport.boundary import FAILED, Boundary, Entrance
 from net.transport.http1 import Http1Pending, Http1Response, internal_error
-from server.http.control import TRUST, Control
-from server.http.documents import (
+from server.configuration.documents import (
     Fields,
     WrongRequestError,
     document,
@@ -45,6 +44,7 @@ from server.http.documents import (
     text_in,
     urls_of,
 )
+from server.http.control import TRUST, Control
 from server.management.tables import ManagementError
 from server.trust import tokens
 from server.trust.authority import (

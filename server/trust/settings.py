@@ -80,7 +80,7 @@ def _configured(settings: Settings) -> Config:
 
 def _trusting(config: Config, files: MemberFiles, token: JoinToken | None) -> Config:
     """Check this machine, and connect the listeners with a trust store."""
-    trust, client, peer = TrustStore(), config.client_tls, config.peer_tls
+    trust, client, peer = TrustStore(read_copy=files.copy), config.client_tls, config.peer_tls
     where = f"--data-dir {shlex.quote(config.data_dir)}"
     remedy = (
         f"run trine certs renew --authority {where} on each member, "

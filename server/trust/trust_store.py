@@ -15,7 +15,7 @@ from core.management.tables import TrustedKey
 from core.mvcc.state import State
 from net.transport.tls import CertificateNames
 from server.configuration.clustering import Joined, KnownMember
-from server.http.documents import Fields
+from server.configuration.documents import Fields
 
 
 @attrs.frozen
@@ -92,10 +92,22 @@ class TrustStore:
     attaches its node; without one the table is empty.
     """
 
-    def __init__(self, now_s: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self,
+        now_s: Callable[[], float] = time.time,
+        *,
+        read_copy: Callable[[], TrustCopy] | None = None,
+    ) -> None:
         self._now_s = now_s
+        self._read_copy = read_copy
         self._node: StateOwner | None = None
         self._assumed: Mapping[str, TrustedKey] = {}
+
+    def copied_urls(self) -> list[str]:
+        """Return the peer URLs in the copy on disk, which is there even if the store is lost."""
+        if self._read_copy is None:
+            return []
+        return [url for urls in self._read_copy().urls.values() for url in urls]
 
     def attach(self, node: StateOwner) -> None:
         """Read the table from the state of this node from now on."""

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from coverage import Coverage, CoverageException
 from coverage.python import PythonFileReporter
 
-from server.cli.output import table
+from server.output import table
 from sim.batches.commits import ROOT
 from sim.batches.covered_worker import PACKAGES, measurement
 from sim.batches.pool import Pool, TimeLimits

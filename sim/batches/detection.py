@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from attrs import define
 
-from server.cli.output import table
+from server.output import table
 from sim.batches.guide import Guide
 from sim.batches.pool import Pool
 from sim.batches.progress import Progress

@@ -16,7 +16,7 @@ from typing import Final
 
 from attrs import define, field
 
-from server.cli.output import table
+from server.output import table
 from sim.batches.pool import Pool, TimeLimits
 from sim.batches.runner import Worth
 from sim.batches.task import Outcome, Task

@@ -32,13 +32,14 @@ from server.archive.catalogue import Base
 from server.archive.reader import Archive, Point
 from server.archive.status import status_in
 from server.archive.timeline import Position, parse_timeline
-from server.backups import claim, scheduler
-from server.backups.catalogue import BackupFile
-from server.backups.errors import BackupError
-from server.backups.schedule import Schedule
+from server.backups import scheduler
 from server.backups.scheduler import Scheduler
 from server.backups.taking import Order, Outcome
 from server.configuration.backups import BackupSettings, Location, Retention
+from server.configuration.schedule import Schedule
+from server.destinations import claim
+from server.destinations.catalogue import BackupFile
+from server.destinations.errors import BackupError
 from server.management.tables import Tables
 from sim.environment.swapping import swapped
 from sim.fuzzers.archive_model import Moment, check_keys, check_tables, moment_of, restored

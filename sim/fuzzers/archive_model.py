@@ -10,7 +10,7 @@ from core.mvcc.loading import Row
 from core.mvcc.state import State
 from server.archive.reader import Archive, Point
 from server.archive.restoring import Continued
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 from sim.fuzzers.archive_storage import Site
 from sim.fuzzers.fuzzer import same
 

@@ -12,7 +12,7 @@ from core.mvcc.loading import Facts, Row, load
 from core.mvcc.state import State
 from net.backup.source import NO_NOTES
 from server.archive.storage import Storage
-from server.backups.errors import BackupError
+from server.destinations.errors import BackupError
 from sim.fuzzers.fuzzer import Fuzzer
 
 HANG_S_MAX: Final = 8
@@ -44,7 +44,7 @@ class Copy:
 
 
 class Files:
-    """A `server.backups.destination.Destination` whose calls fail with the odds `faults`."""
+    """A `server.destinations.destination.Destination` whose calls fail with the odds `faults`."""
 
     def __init__(self, fuzzer: Fuzzer) -> None:
         self.contents: dict[str, bytes] = {}

@@ -15,11 +15,12 @@ from core.management.tables import Backup, Setting as SettingRow
 from net.event_loop.driver import Driver
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
-from server.backups import claim, scheduler
-from server.backups.schedule import Schedule
+from server.backups import scheduler
 from server.backups.scheduler import Scheduler
 from server.backups.taking import Order, Outcome
 from server.configuration.backups import BackupSettings, Location, Retention
+from server.configuration.schedule import Schedule
+from server.destinations import claim
 from sim.environment.swapping import swapped
 from sim.fuzzers.fuzzer import Actions, Setting, same
 from sim.fuzzers.task_fuzzer import IDS, TaskFuzzer

@@ -20,8 +20,8 @@ from net.observe.telemetry import SILENT
 from net.transport.boundary import NO_BOUNDARY
 from net.transport.http1 import Http1Pending, Http1Response
 from server.configuration.config import Config
+from server.configuration.documents import Fields
 from server.http.control import TRUST, Control
-from server.http.documents import Fields
 from server.trust import service
 from server.trust.authority import Authority, fingerprint, public_text
 from server.trust.enrolment import join_request

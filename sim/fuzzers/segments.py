@@ -24,7 +24,7 @@ from server.archive.segment import (
     split,
 )
 from server.archive.timeline import Cut, Header, Mark, Position, Timeline
-from server.backups.catalogue import BackupFile
+from server.destinations.catalogue import BackupFile
 from sim.fuzzers.fuzzer import Actions, Fuzzer, same
 
 _TIMELINES: Final = Timeline(2**64 - 1, 0, 1), Timeline(2**64 - 1, 0, 2)

@@ -39,7 +39,7 @@ from net.store import content, files, moved, rendering
 from net.store.encrypted_file import EncryptedFile
 from net.store.pinning import Pin
 from net.store.store import Store
-from server.backups.claim import Claim
+from server.destinations.claim import Claim
 from server.directory import opening
 from server.trust import tokens
 from sim.environment.swapping import swapped

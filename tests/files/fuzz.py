@@ -34,7 +34,7 @@ FILE_BYTES_MAX = 256 << 20
 INPUT_BYTES_MAX = 8192
 READERS = (
     "net.backup", "net.store.foreign", "net.observe.duration", "server.configuration",
-    "server.backups.schedule", "server.objects", "yaml.scanner",
+    "server.configuration.schedule", "server.objects", "yaml.scanner",
 )  # fmt: skip
 """The modules whose coverage guides the fuzzer."""
 EXTREMES = (

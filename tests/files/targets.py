@@ -38,8 +38,7 @@ from net.store import connection
 from net.store.batch import Identity
 from net.store.errors import StoreError
 from net.store.escaping import escaped
-from server.backups import schedule  # noqa: F401  Imported lazily elsewhere, so without coverage.
-from server.configuration import config_file, dqlite  # noqa: F401  The same.
+from server.configuration import config_file, dqlite, schedule  # noqa: F401  Lazy elsewhere.
 from server.configuration.arguments import ConfigFileError, Setting
 from server.configuration.config import ConfigError, configure
 from server.configuration.dqlite import DqliteFileError

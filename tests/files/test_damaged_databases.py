@@ -27,7 +27,7 @@ from net.pb import auth_pb2, rpc_pb2 as pb, storage_pb2 as stored
 from net.store import schema
 from net.store.batch import Identity
 from net.store.errors import StoreError
-from server.cli.k8s_dqlite import listens
+from server.client.k8s_dqlite import listens
 from server.directory.refusals import RefusedToStartError
 from server.directory.takeover import take_over
 from tests.files import making

@@ -91,6 +91,8 @@ def test_an_upgrade_restarts_the_member_and_a_purge_keeps_its_data(built, networ
         machine.run("dpkg --install trine.deb")
         assert machine.run("cat /run/trine.pid") != pid
         assert "bbbb" in get(network, 0, 12379, "/v3/kv/range", b'{"key": "aaaa"}')
-        machine.run("/usr/lib/trine/bin/python -c 'import server.backups.s3'; dpkg --purge trine")
+        machine.run(
+            "/usr/lib/trine/bin/python -c 'import server.destinations.s3'; dpkg --purge trine"
+        )
         paths = ("run/trine.pid", "usr/lib/trine", "etc/trine", "var/lib/trine/state-1.db")
         assert [(machine.root / path).exists() for path in paths] == [False, False, False, True]

@@ -17,8 +17,8 @@ import pytest
 from jepsen.environment.ports import free_ports
 from jepsen.nemesis.admin_requests import wait_until
 from net.pb import rpc_pb2 as pb
-from server.cli.client import Access, CallError, call, connected
-from server.cli.k8s_dqlite import own_node
+from server.client.calls import Access, CallError, call, connected
+from server.client.k8s_dqlite import own_node
 from tests.support.members import READY_S, Member
 
 Listed = dict[bytes, tuple[bytes, int, int, int]]

@@ -21,7 +21,7 @@ import pytest
 
 from jepsen.environment.ports import free_ports
 from jepsen.nemesis.admin_requests import wait_until
-from server.cli.client import Access
+from server.client.calls import Access
 from tests.moving.kines import access_to, answers, creating, flows, k8s_dqlite, kine, listed
 from tests.moving.services import supervised, units
 from tests.support.certificates import Authority

@@ -12,7 +12,7 @@ import pytest
 
 from jepsen.environment.ports import free_ports
 from net.pb import rpc_pb2 as pb, rpc_pb2_grpc
-from server.cli.client import CallError
+from server.client.calls import CallError
 from tests.released.checkout import AbsentError, lay_out
 from tests.support import command
 from tests.support.browser import Document

@@ -11,7 +11,7 @@ import pytest
 
 from jepsen.environment.ports import free_ports
 from net.pb import rpc_pb2 as pb, rpc_pb2_grpc
-from server.cli.client import Access, connected
+from server.client.calls import Access, connected
 from tests.support import command, members
 from tests.support.browser import Document
 from tests.support.certificates import Authority

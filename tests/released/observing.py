@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from hashlib import sha256
 
 from net.pb import auth_pb2, rpc_pb2 as pb
-from server.cli.client import Access, CallError, connected
+from server.client.calls import Access, CallError, connected
 
 Observed = dict[str, object]
 Ask = Callable[..., object]

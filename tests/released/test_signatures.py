@@ -19,7 +19,8 @@ from typing import Any, Final, NewType
 import pytest
 
 from core.node import Node
-from core.old_paths import MODULES, NAMES
+from core.old_names import NAMES
+from core.old_paths import MODULES
 from net.etcd.services import Services
 from net.observe.metrics import Metrics
 from tests.released.checkout import COMMITS

@@ -26,7 +26,7 @@ from typing import Final
 import pytest
 from attrs import evolve, frozen
 
-from server.cli.output import table
+from server.output import table
 from sim.batches.pool import Pool, TimeLimits
 from sim.batches.task import Outcome, Task
 from sim.batches.trial import directed_plan, perform

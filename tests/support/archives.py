@@ -29,9 +29,9 @@ from server.archive.recording import Cutter, Recorder
 from server.archive.segment import encode
 from server.archive.storage import open_storage
 from server.archive.timeline import Cut, Position, Timeline
-from server.backups.catalogue import BackupFile
 from server.backups.verifying import hash_after_restore
 from server.configuration.backups import Location
+from server.destinations.catalogue import BackupFile
 
 BEGIN_MS = 1_798_243_200_000
 """2026-12-26T00:00:00Z."""

@@ -5,7 +5,7 @@ import urllib.request
 from typing import Any
 
 from net.pb import rpc_pb2 as pb
-from server.cli.client import Access, connected
+from server.client.calls import Access, connected
 from server.doctor.facts import Facts, Member, Prefix, Usage, Vitals
 from tests.support.command import trine
 

@@ -4,17 +4,15 @@ Rule: it keeps one connection, and turns to the next member when that one fails 
 Reads and watches go on there. A transaction is not sent again: its caller reads, and decides anew.
 """
 
-import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing
-from itertools import cycle
 from typing import Final, TypeVar
 
 from core.model import errors
 from core.model.operations import Compare, CompareResult, CompareTarget
 from net.pb import auth_pb2, history_pb2, kv_pb2, rpc_pb2 as pb
-from server.cli.client import Access, CallError, Connection, dialed
-from server.cli.kv.failover import RETRY_S, may_succeed_elsewhere
+from server.client.calls import Access, CallError, Connection, dialed
+from server.client.failover import Failover, may_succeed_elsewhere
 from server.history.changes import Change, CompactedError
 from server.history.cluster import Page
 
@@ -42,11 +40,9 @@ class LiveCluster:
         self.cluster_id = 0
         """Known after the first read."""
         self._access = access
-        self._endpoints = cycle(access.endpoints)
+        self._failover = Failover(access.endpoints)
         self._closing = ExitStack()
         self._member: Connection | None = None
-        self._faults: dict[str, CallError] = {}
-        self._failing_since_s: float | None = None
 
     def close(self) -> None:
         """End the connection."""
@@ -92,7 +88,7 @@ class LiveCluster:
             try:
                 with closing(_watched(member, key, range_end, after)) as responses:
                     for changes, after in responses:
-                        self._failing_since_s = None
+                        self._failover.note_answer()
                         yield from (each for each in changes if each.revision <= last)
                         if after >= last:
                             return
@@ -111,7 +107,7 @@ class LiveCluster:
             if fault.details != errors.LEASE_NOT_FOUND.text:
                 self._fail(member.endpoint, fault)
             return None
-        self._failing_since_s = None
+        self._failover.note_answer()
         return self._revision_in(answer.header) if answer.succeeded else None
 
     def delete(self, key: bytes) -> None:
@@ -143,12 +139,12 @@ class LiveCluster:
                     raise CompactedError from fault
                 self._fail(member.endpoint, fault)
             else:
-                self._failing_since_s = None
+                self._failover.note_answer()
                 return answer
 
     def _connected(self) -> Connection:
         while self._member is None:
-            endpoint = next(self._endpoints)
+            endpoint = self._failover.next_endpoint()
             try:
                 member = self._closing.enter_context(
                     dialed(self._access, endpoint, needs_leader=True)
@@ -172,15 +168,8 @@ class LiveCluster:
 
     def _leave(self, endpoint: str, fault: CallError) -> None:
         self.close()
-        if self._failing_since_s is None:
-            self._failing_since_s, self._faults = time.monotonic(), {}
-        self._faults[endpoint] = fault
-        if len(self._faults) < len(set(self._access.endpoints)):
-            return
         patience_s = self._access.timeout_s + (ELECTION_S if self.cluster_id else 0)
-        if time.monotonic() >= self._failing_since_s + patience_s:
-            raise CallError("; ".join(map(str, self._faults.values())))
-        time.sleep(RETRY_S)
+        self._failover.note_failure(endpoint, fault, patience_s)
 
     def _revision_in(self, header: pb.ResponseHeader) -> int:
         if self.cluster_id not in (0, header.cluster_id):

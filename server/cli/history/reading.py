@@ -8,13 +8,13 @@ import click
 
 from server.cli.history.session import fail, scope_options, session
 from server.cli.history.wording import entry_document, entry_text
-from server.cli.output import json_text, say
 from server.cli.times import time_text
 from server.doctor.wording import counted
 from server.history.changes import Past
 from server.history.names import Layout
 from server.history.reports import Entry, Transition, each_change, entry_of, net_changes
 from server.history.undoing import Since
+from server.output import json_text, say
 
 _WHAT: Final = """\b
 WHAT is named as for kubectl, or is a key:

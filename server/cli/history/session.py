@@ -20,15 +20,15 @@ from core.model import errors
 from net.encryption.keys import KeyMissing
 from net.pb import history_pb2
 from server.archive.catalogue import ChangesFile
-from server.backups.errors import BackupError, reason_of
 from server.cli.backup_options import archive_options, open_archive
-from server.cli.client import CallError, access_of, access_options
+from server.cli.client import access_of, access_options
 from server.cli.examining import waiting
 from server.cli.history.live import LiveCluster
 from server.cli.history.wording import period_text, safe
 from server.cli.kv.endings import advice_for
-from server.cli.output import tell
 from server.cli.times import ms_of, parse_time, time_text
+from server.client.calls import CallError
+from server.destinations.errors import BackupError, reason_of
 from server.history import scopes
 from server.history.archived import ArchivedSource, own_stretches
 from server.history.changes import CompactedError, Keys, Past, Source
@@ -37,6 +37,7 @@ from server.history.marks import EXACT_MS, Marks
 from server.history.names import DEFINITIONS, Layout, bytes_of, text_of
 from server.history.scopes import NamingError, Scope
 from server.history.undoing import Since, UndoError
+from server.output import tell
 
 READS_MAX: Final = 3
 """How often a read begins again because a compaction has overtaken it."""

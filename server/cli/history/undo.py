@@ -14,18 +14,18 @@ import click
 from core.model import errors
 from net.observe import duration
 from net.pb import history_pb2
-from server.cli.client import CallError
 from server.cli.examining import waiting
 from server.cli.history.session import Session, fail, scope_options, session
 from server.cli.history.wording import period_text, safe
-from server.cli.output import say, tell
 from server.cli.times import time_text
+from server.client.calls import CallError
 from server.doctor.wording import counted
 from server.history.changes import Past
 from server.history.names import Layout
 from server.history.planning import Fate, Step
 from server.history.restoring import Outcome, lost_again
 from server.history.undoing import Basis, Undo, carry_out, prepare
+from server.output import say, tell
 
 CHECK_S: Final = 30
 """The garbage collector remembers deleted owners, and looks for new resources at this interval."""

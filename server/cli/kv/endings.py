@@ -4,7 +4,7 @@ from enum import IntEnum
 from typing import Final
 
 from core.model import errors
-from server.cli.client import CallError
+from server.client.calls import CallError
 
 
 class Exit(IntEnum):

@@ -6,15 +6,12 @@ answered, and never again unless the member said that it did not take it.
 
 import time
 from collections.abc import Callable
-from itertools import cycle
 from typing import Final, TypeVar
 
-from core.model.errors import NO_LEADER, NOT_FOR_LEARNERS
-from server.cli.client import Access, CallError, Connection, dialed
+from core.model.errors import NO_LEADER
 from server.cli.kv.endings import CommandError, Exit, refused
-
-RETRY_S: Final = 0.1
-"""The pause after each round through the endpoints."""
+from server.client.calls import Access, CallError, Connection, dialed
+from server.client.failover import Failover, NoAnswerError, may_succeed_elsewhere
 
 _UNKNOWN: Final = (
     "The write may or may not have been applied, and was not sent again: check with trine get"
@@ -64,9 +61,10 @@ def on_any_member(
     cluster electing its leader.
     """
     ends_s = time.monotonic() + access.timeout_s
-    faults: dict[str, CallError] = {}
+    failover = Failover(access.endpoints)
     was_reached = False
-    for endpoint in cycle(access.endpoints):
+    while True:
+        endpoint = failover.next_endpoint()
         is_connected = False
         try:
             with dialed(access, endpoint, needs_leader=needs_leader) as member:
@@ -75,25 +73,21 @@ def on_any_member(
         except CallError as fault:
             if not may_succeed_elsewhere(fault):
                 raise refused(fault, Exit.ERROR if is_connected else Exit.BAD_CONNECTION) from fault
-            faults[endpoint] = fault
             was_reached |= is_connected
-        if len(faults) == len(set(access.endpoints)):
-            if time.monotonic() >= ends_s:
-                break
-            if endpoint == access.endpoints[-1]:
-                time.sleep(RETRY_S)
+            try:
+                failover.note_failure(endpoint, fault, ends_s - time.monotonic())
+            except NoAnswerError as end:
+                raise _unanswered(access, end, was_reached=was_reached) from None
+
+
+def _unanswered(access: Access, end: NoAnswerError, *, was_reached: bool) -> CommandError:
     if was_reached:
         advice = "Run trine doctor; a large range may need a longer --command-timeout"
-    elif any(fault.details == NO_LEADER.text for fault in faults.values()):
+    elif any(fault.details == NO_LEADER.text for fault in end.faults.values()):
         advice = "A majority of the members must run: see trine doctor"
     else:
         advice = "Start a member (trine serve), or name one that runs with --endpoints"
     # etcdctl waits for a connection only to log in; else it is the request that fails.
     code = Exit.ERROR if was_reached or access.login is None else Exit.BAD_CONNECTION
-    told = "; ".join(map(str, faults.values()))
-    raise CommandError(code, f"{told}{'' if told.endswith(('.', '?')) else '.'} {advice}")
-
-
-def may_succeed_elsewhere(fault: CallError) -> bool:
-    """Whether an error is that of one member or one moment, not the answer to the request."""
-    return fault.is_inconclusive or fault.details == NOT_FOR_LEARNERS.text
+    told = str(end)
+    return CommandError(code, f"{told}{'' if told.endswith(('.', '?')) else '.'} {advice}")

@@ -12,10 +12,11 @@ import attrs
 import click
 
 from core.model.keys import prefix_end
-from server.cli.client import DURATION, Access, access_of, access_options, target_of
+from server.cli.client import DURATION, access_of, access_options
 from server.cli.kv.endings import CommandError, Exit
 from server.cli.kv.formats import FORMATS, YAML, Format
 from server.cli.kv.streams import printable
+from server.client.calls import Access, target_of
 
 _INT64: Final = range(-(1 << 63), 1 << 63)
 AFTER_DASHES: Final = f"{__name__}.after_dashes"

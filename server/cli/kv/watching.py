@@ -10,9 +10,10 @@ from itertools import cycle
 from typing import NoReturn
 
 from net.pb import rpc_pb2 as pb
-from server.cli.client import Access, CallError, Connection, dialed
 from server.cli.kv.endings import CommandError, Exit, advice_for, refused
-from server.cli.kv.failover import RETRY_S, may_succeed_elsewhere, on_any_member
+from server.cli.kv.failover import on_any_member
+from server.client.calls import Access, CallError, Connection, dialed
+from server.client.failover import RETRY_S, may_succeed_elsewhere
 
 
 class Watch:

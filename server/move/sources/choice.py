@@ -5,7 +5,7 @@ from typing import Any
 
 from net.backup.opening import Kind, kind_of
 from net.disk import RealDisk
-from server.cli.client import Access
+from server.client.calls import Access
 from server.configuration.data_directories import K8S_DQLITE, TRINE, owner_of
 from server.move.running_etcd import MoveError
 from server.move.sources.etcd import RunningEtcd

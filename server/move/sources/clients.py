@@ -7,7 +7,7 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Final
 
 from net.observe.excerpts import excerpt
-from server.cli.client import Access
+from server.client.calls import Access
 from server.replacement.checks import V2_KEYS, Predecessor
 from server.replacement.handshake import Credentials
 

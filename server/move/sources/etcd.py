@@ -16,9 +16,8 @@ from net.backup.opening import open_source
 from net.backup.source import COUNTER_MAX, OvertakenError, Source
 from net.disk import Disk, RealDisk, lock_owner
 from net.store.errors import StoreError
-from server.cli.client import Access, CallError, reachable, snapshot
-from server.cli.output import progress
-from server.cli.snapshots import write_snapshot
+from server.client.calls import Access, CallError, reachable, snapshot
+from server.client.snapshots import write_snapshot
 from server.configuration.memory import size_text
 from server.move.running_etcd import (
     Changes,
@@ -31,6 +30,7 @@ from server.move.running_etcd import (
     revision_of,
 )
 from server.move.sources.clients import predecessor_at, v2_keys_at
+from server.output import progress
 from server.replacement.checks import V2_KEYS, Predecessor
 
 _LOG_RETRIES = 2

@@ -5,8 +5,8 @@ has every acknowledged write, and its end is the end of all writes.
 """
 
 from net.backup.dqlite_directory import Replica
-from server.cli.client import Access
-from server.cli.k8s_dqlite import listens, own_node, replica_of
+from server.client.calls import Access
+from server.client.k8s_dqlite import listens, own_node, replica_of
 from server.move.running_etcd import MoveError
 from server.move.sources.kine import Rows, RunningKine
 

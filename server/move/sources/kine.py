@@ -16,7 +16,7 @@ from net.disk import Disk, lock_owner
 from net.pb import rpc_pb2 as pb
 from net.store.batch import ChangeRow
 from net.store.foreign import foreign_errors
-from server.cli.client import Access, CallError, call
+from server.client.calls import Access, CallError, call
 from server.configuration.memory import size_text
 from server.move.running_etcd import MoveError
 from server.move.sources.clients import predecessor_at

@@ -23,8 +23,8 @@ from net.encryption.keys import Key, Keyring
 from server.archive import worker
 from server.archive.reader import Change
 from server.archive.segment import Segment, Stored
-from server.backups.errors import BackupError
 from server.configuration.backups import Location
+from server.destinations.errors import BackupError
 from server.history.archived import ArchivedSource
 from server.history.changes import Keys
 from tests.support.archives import BEGIN_MS, Archived

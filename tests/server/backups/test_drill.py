@@ -12,8 +12,8 @@ import grpc
 import pytest
 
 from jepsen.checkers.witnesses import is_witness
-from server.backups.catalogue import backups_among
-from server.backups.destination import Directory
+from server.destinations.catalogue import backups_among
+from server.destinations.destination import Directory
 from sim.client_wire import words
 from sim.histories.history_file import read_history
 from sim.histories.ops import Range

@@ -5,7 +5,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from server.backups.catalogue import parse_name
+from server.destinations.catalogue import parse_name
 from tests.released.checkout import AbsentError, lay_out
 from tests.support import clusters
 from tests.support.clusters import Cluster

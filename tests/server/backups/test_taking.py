@@ -11,10 +11,10 @@ import pytest
 from attrs import evolve
 
 from net.backup import etcd_buckets
-from server.backups.destination import Directory, open_destination
-from server.backups.errors import BackupError
 from server.backups.taking import Order, store_copy, take
 from server.configuration.backups import Location, Retention
+from server.destinations.destination import Directory, open_destination
+from server.destinations.errors import BackupError
 from tests.support.buckets import CREDENTIALS, mock_s3
 from tests.support.command import Told, trine
 from tests.support.grown_stores import GrownStore

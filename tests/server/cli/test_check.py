@@ -12,7 +12,7 @@ from core.model.members import Member, MemberRole, body
 from net.disk import RealDisk
 from net.journal import PACK, Frame, Journal
 from net.store.connection import plain
-from server.cli.check import member_faults
+from server.directory.checking import member_faults
 from tests.support.command import Told, trine
 from tests.support.stores import History, new_store
 

@@ -5,7 +5,8 @@ from pathlib import Path
 import click
 import pytest
 
-from server.cli.client import Access, access_of, target_of
+from server.cli.client import access_of
+from server.client.calls import Access, target_of
 from tests.support.command import trine
 
 

@@ -8,7 +8,7 @@ from tests.support.sources import CHECKOUT
 
 INTERRUPTED = """
 import faulthandler, sys
-from server.cli.client import Access, connected
+from server.client.calls import Access, connected
 
 def interrupt(frame, event, _):
     # gRPC has begun the call, and not yet the thread that takes its result.

@@ -16,10 +16,10 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from net.store.store import Store
-from server.backups.catalogue import parse_name
 from server.backups.succession import find_succession, predecessors, read_origin
 from server.configuration.config import ConfigError
 from server.configuration.preflight import preflight
+from server.destinations.catalogue import parse_name
 from server.directory.disaster_recovery import Places, finish, is_interrupted
 from server.directory.opening import Directory, Opened, open_member
 from sim.environment.manual_loop import ManualLoop

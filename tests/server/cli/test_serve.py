@@ -10,10 +10,11 @@ from pathlib import Path
 import pytest
 
 from net.observe.telemetry import Logger, Sink
-from server.cli.serve import GoCommand, announce, serve
+from server.cli.serve import GoCommand, serve
 from server.configuration.flags import Flag
 from server.configuration.ignored_flags import REFUSED
 from server.configuration.settings import ALL_FLAGS, ALL_SECTIONS, variable
+from server.process.starting import announce
 from tests.support.command import Told, trine
 from tests.support.configured import configured
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from server.configuration.clustering import KnownMember
-from server.http.documents import listed
+from server.configuration.documents import listed
 from tests.support.command import Told, trine
 from tests.support.control_endpoint import Answer, ControlEndpoint, serving_control
 

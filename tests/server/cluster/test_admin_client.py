@@ -14,7 +14,7 @@ from server.cluster.admin_client import (
     view_of,
 )
 from server.configuration.clustering import KnownMember
-from server.http.documents import Fields, listed
+from server.configuration.documents import Fields, listed
 from tests.support.certificates import Authority
 from tests.support.control_endpoint import Answer, serving_control
 

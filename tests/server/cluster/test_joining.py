@@ -13,7 +13,7 @@ from server.cluster.admin_client import ReachError
 from server.cluster.joining import JoinError, added, join, listed as find, remember, remembered
 from server.configuration.clustering import Joined, Joining, KnownMember, PeerMember
 from server.configuration.config import Config
-from server.http.documents import listed
+from server.configuration.documents import listed
 from tests.support.configured import configured
 from tests.support.control_endpoint import Answer, serving_control
 

@@ -9,13 +9,13 @@ from hypothesis import given, strategies as st
 from net.observe import telemetry
 from net.transport.listen import ListenUrl
 from net.transport.tls import TlsOptions
+from server.configuration.access import Access
 from server.configuration.clustering import PeerMember
 from server.configuration.config import Config, KeepRevisions, Periodic, StorageWatch
 from server.configuration.flags import Flag
 from server.configuration.ignored_flags import IN_EFFECT, INERT_SECTIONS, REFUSED
 from server.configuration.logs import LogSettings, Rotation
 from server.configuration.settings import ALL_FLAGS, Notice
-from server.http.access import Access
 from tests.support.configured import configured, faults
 
 LOCAL = ListenUrl("http", host="localhost", port=2379)

@@ -12,13 +12,14 @@ from core.model.operations import Compact, DeleteRange, Put, Txn
 from core.mvcc.state import State
 from core.node import Node
 from core.quotas.accounts import Cell
-from server.doctor import readings, writers
+from server.doctor import writers
 from server.doctor.activity import Activity
 from server.doctor.facts import from_json, to_json
 from server.doctor.meter import Meter
-from server.doctor.readings import Readings
 from server.doctor.watchers import Watched, Watchers, digest_of
 from server.http.metric_resources import ResourceFamilies
+from server.management import readings
+from server.management.readings import Readings
 from sim.environment.swapping import swapped
 from tests.support.driver_world import CONFIG
 from tests.support.random_states import do

@@ -4,7 +4,7 @@ from hypothesis import given, strategies as st
 
 from server.history import marks as module
 from server.history.marks import MARKS_MAX, Marks, Period
-from server.process.timekeeper import Timekeeper
+from server.history.timekeeper import Timekeeper
 from sim.environment.swapping import swapped
 
 

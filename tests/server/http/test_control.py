@@ -15,8 +15,8 @@ from net.pb import rpc_pb2 as pb
 from net.transport.http1 import Http1Pending, Http1Request, Http1Response
 from net.transport.listen import ListenUrl, PeerInfo, Role
 from server.configuration.clustering import KnownMember
+from server.configuration.documents import Fields
 from server.http.control import ASK_MS_MAX, SQL_WAITING_MAX, Control, control_url
-from server.http.documents import Fields
 from tests.support.configured import configured
 
 MEMBERS = (

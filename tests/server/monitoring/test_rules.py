@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
-from server.cli.client import CallError
+from server.client.calls import CallError
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
 from tests.support.examined import overgrow

@@ -2,7 +2,7 @@
 spec:
   containers:
     - name: etcd
-      image: localhost/trine:0.2.0
+      image: localhost/trine:0.3.0
       imagePullPolicy: IfNotPresent
       env:
         # For the commands of kubectl exec.

@@ -8,8 +8,8 @@ from contextlib import closing
 import pytest
 
 from net.pb import rpc_pb2 as pb
-from server.cli.client import Access, call, connected
 from server.cli.history.live import LiveCluster
+from server.client.calls import Access, call, connected
 from server.history.changes import Keys
 from server.history.cluster import listed
 from tests.support import command, kv_commands

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from net.pb import rpc_pb2 as pb
-from server.cli import client
+from server.client import calls
 from tests.support.kv_commands import PATIENT, TRINE, call, read_until, started
 from tests.support.members import Member, running, trine
 
@@ -57,9 +57,9 @@ def members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Member, 
 def ask(members, method, request):
     """Send a request to both; return their revision."""
     for each in members:
-        access = client.Access((each.endpoint,), None, None, None, 60)
+        access = calls.Access((each.endpoint,), None, None, None, 60)
         encoded = request.SerializeToString()
-        answer = client.call(
+        answer = calls.call(
             access, each.endpoint, method, encoded, pb.CompactionResponse.FromString
         )
     return answer.header.revision

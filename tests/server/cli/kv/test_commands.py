@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from net.pb import rpc_pb2 as pb
-from server.cli import client
 from server.cli.kv import commands
+from server.client import calls
 from tests.support.kv_commands import PATIENT, Ended, call
 
 OK = Ended(0, b"OK\n")
@@ -20,8 +20,8 @@ def trine(member):
 
 
 def ask(member, method, request):
-    access = client.Access((member.endpoint,), None, None, None, 60)
-    return client.call(access, member.endpoint, method, request.SerializeToString(), bytes)
+    access = calls.Access((member.endpoint,), None, None, None, 60)
+    return calls.call(access, member.endpoint, method, request.SerializeToString(), bytes)
 
 
 def revision(trine):

@@ -9,7 +9,7 @@ import pytest
 
 from jepsen.environment.ports import free_ports
 from net.pb import auth_pb2
-from server.cli import client
+from server.client import calls
 from tests.support.certificates import Authority
 from tests.support.kv_commands import TRINE, Ended, call, read_until, started
 from tests.support.members import running, trine
@@ -92,10 +92,10 @@ def test_tls_and_users_work_with_the_flags_of_etcdctl(tmp_path):
     tls = f"--endpoints=127.0.0.1:{port}", f"--cacert={authority.ca_file}"
     known = *tls, f"--cert={own.cert_file}", f"--key={own.key_file}"
     with running(trine(tmp_path / "m", *flags, port=plain)) as member:
-        access = client.Access((member.endpoint,), None, None, None, 60)
+        access = calls.Access((member.endpoint,), None, None, None, 60)
         user = auth_pb2.AuthUserAddRequest(name="root", password="secret")
         role = auth_pb2.AuthUserGrantRoleRequest(user="root", role="root")
-        with client.connected(access, member.endpoint) as connection:
+        with calls.connected(access, member.endpoint) as connection:
             connection.ask("Auth/UserAdd", user.SerializeToString(), bytes)
             connection.ask("Auth/UserGrantRole", role.SerializeToString(), bytes)
             connection.ask("Auth/AuthEnable", b"", bytes)

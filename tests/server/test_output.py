@@ -1,7 +1,7 @@
 """Tables for people, JSON for programs."""
 
 from net.pb import rpc_pb2
-from server.cli.output import fields, json_text, progress, table
+from server.output import fields, json_text, progress, table
 
 
 def test_a_table_is_drawn_whole_however_wide() -> None:

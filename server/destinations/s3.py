@@ -20,9 +20,9 @@ from minio import Minio
 from minio.credentials.providers import EnvAWSProvider, Provider, StaticProvider
 from minio.error import InvalidResponseError, MinioException, S3Error
 
-from server.backups.errors import BackupError
 from server.configuration.backups import S3_SCHEME, Location
 from server.configuration.text_file import TextFileError, read_text
+from server.destinations.errors import BackupError
 
 _PIECE_BYTES: Final = 1 << 20
 _PART_BYTES: Final = 64 << 20
@@ -53,7 +53,7 @@ _ADVICE: Final = {
 
 
 class Bucket:
-    """A `server.backups.destination.Destination`: the objects directly below a prefix."""
+    """A `server.destinations.destination.Destination`: the objects directly below a prefix."""
 
     def __init__(self, location: Location) -> None:
         self._where = f"{location.path} at {location.endpoint}"

@@ -4,7 +4,7 @@ import pytest
 
 from net.transport.http1 import Http1Request
 from server.cluster.admin_client import Place, ReachError, ask
-from server.http.documents import WrongRequestError, body_of, text_in, urls_of
+from server.configuration.documents import WrongRequestError, body_of, text_in, urls_of
 
 
 @pytest.mark.parametrize(

@@ -5,10 +5,10 @@ from datetime import datetime
 import pytest
 
 from core.management.tables import Backup
-from server.backups.catalogue import BackupFile, backups_among, expired
-from server.backups.schedule import Schedule
 from server.backups.scheduler import allows_extra, obsolete_rows
 from server.configuration.backups import Retention
+from server.configuration.schedule import Schedule
+from server.destinations.catalogue import BackupFile, backups_among, expired
 from tests.support.configured import configured, faults
 
 HOUR, DAY = 3600, 86_400

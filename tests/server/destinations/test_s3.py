@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from attrs import evolve
 
-from server.backups import s3
-from server.backups.errors import BackupError
 from server.configuration.backups import Location
+from server.destinations import s3
+from server.destinations.errors import BackupError
 
 KEYS = "aws_access_key_id = {0}\naws_secret_access_key = made%up\n"
 BEGUN, DONE = (200, b"<R><UploadId>u</UploadId></R>"), (200, b"<R><ETag>e</ETag></R>")

@@ -1,6 +1,6 @@
 """Runs `trine serve` as soon as the source of a move has left the member's addresses.
 
-    python -m server.move.successor HOST:PORT... serve FLAGS
+    python -m server.successor HOST:PORT... serve FLAGS
 
 The member's code is loaded while the source ends. gRPC clients try a lost server again after 1 s
 and then after 2.6 s, so a start that takes more than a second costs them much more.

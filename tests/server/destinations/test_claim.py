@@ -6,7 +6,7 @@ from trio.testing import MockClock
 from core.apply.management import manage
 from core.model.errors import Failure
 from core.mvcc.state import State
-from server.backups.claim import GIVE_UP_S, TAKE_OVER_S, Claim
+from server.destinations.claim import GIVE_UP_S, TAKE_OVER_S, Claim
 from server.management.tables import ManagementError
 
 

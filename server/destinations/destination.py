@@ -11,9 +11,9 @@ from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
 
-from server.backups.catalogue import UNVERIFIED, parse_name
 from server.configuration.atomic_files import sync_directory
 from server.configuration.backups import Location
+from server.destinations.catalogue import UNVERIFIED, parse_name
 
 _PIECE_BYTES: Final = 1 << 20
 UNFINISHED: Final = ".part"
@@ -50,7 +50,7 @@ def open_destination(location: Location) -> Destination:
     if not location.is_bucket:
         return Directory(location.path)
     # Imported here, because its library is an extra.
-    from server.backups.s3 import Bucket
+    from server.destinations.s3 import Bucket
 
     return Bucket(location)
 

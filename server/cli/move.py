@@ -20,10 +20,10 @@ from attrs import evolve
 from net.event_loop.founding import to_pack
 from net.store.batch import Identity
 from net.store.errors import StoreError
-from server.cli.client import Access, CallError, access_of, connection_options
+from server.cli.client import access_of, connection_options
 from server.cli.keys import disk_of
-from server.cli.output import say, tell
-from server.cli.snapshots import SnapshotBroken
+from server.client.calls import Access, CallError
+from server.client.snapshots import SnapshotBroken
 from server.configuration.arguments import ArgumentError, ConfigFileError, read_arguments
 from server.configuration.config import Config, ConfigError, configure
 from server.configuration.memory import size_text
@@ -36,6 +36,7 @@ from server.move.moving_in import MovingInError, Target
 from server.move.running_etcd import MoveError
 from server.move.source_service import Service, ServiceError, service_of
 from server.move.sources.choice import source_of
+from server.output import say, tell
 from server.process.peering import founding, identity_of
 from server.replacement.checks import Start, Successor
 
@@ -316,7 +317,7 @@ def _serve(config: Config, flags: tuple[str, ...]) -> NoReturn:
         sys.executable,
         "-I" if sys.flags.isolated else "-P",
         "-m",
-        "server.move.successor",
+        "server.successor",
         *addresses,
     ]
     os.execv(sys.executable, [*command, "serve", f"--data-dir={config.data_dir}", *flags])

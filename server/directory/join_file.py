@@ -4,7 +4,7 @@ import json
 from typing import Any
 
 from server.configuration.clustering import Joined
-from server.http.documents import listed, unlisted
+from server.configuration.documents import listed, unlisted
 
 
 def text_of(joined: Joined, **more: str) -> str:
