@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.support.sources import CHECKOUT
 
-COMMITS = {"0.1.0": "f827e0a", "0.1.1": "17d688f"}
+COMMITS = {"0.1.0": "f827e0a", "0.1.1": "17d688f", "0.2.0": "b61a909"}
 """The commit of each earlier release, oldest first. Later builds stay compatible with all."""
 FIRST, PREVIOUS = next(iter(COMMITS)), list(COMMITS)[-1]
 

@@ -7,8 +7,6 @@ RELEASE is a key of `COMMITS` in `checkout.py`. The manifests go into the folder
 `importable.txt` has a line for each module, with its public names. `signatures.txt` has a line for
 each function and class: its module, name and parameters (`=`: with a default), then the attributes
 and methods of a class. It leaves out what an earlier release's manifest says already.
-
-A release with `api` modules offers the names of their `__all__` and no others.
 """
 
 import ast
@@ -78,21 +76,19 @@ def qualified(words: list[str]) -> list[str]:
 
 
 def modules() -> list[ModuleType]:
-    """Return the `api` modules; all public modules if there is none."""
+    """Return all public modules."""
     paths = list(PACKAGES)
     for package in PACKAGES:
         found = pkgutil.walk_packages(import_module(package).__path__, f"{package}.")
         paths += [each.name for each in found if "._" not in each.name]
-    declared = [f"{package}.api" for package in PACKAGES if f"{package}.api" in paths]
-    return [import_module(path) for path in sorted(declared or paths)]
+    return [import_module(path) for path in sorted(paths)]
 
 
 def public_names(module: ModuleType) -> list[str]:
-    """Return what a module declares in `__all__`, or else defines without an underscore."""
-    if hasattr(module, "__all__"):
-        return sorted(module.__all__)
+    """Return what a module declares in `__all__` or defines without an underscore."""
     tree = ast.parse(Path(module.__file__).read_text(encoding="utf-8"))
-    return sorted({name for name in defined(tree) if name[0] != "_" and hasattr(module, name)})
+    own = {name for name in defined(tree) if name[0] != "_" and hasattr(module, name)}
+    return sorted(own.union(getattr(module, "__all__", ())))
 
 
 def defined(node: ast.AST) -> Iterator[str]:

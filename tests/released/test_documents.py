@@ -23,11 +23,13 @@ def test_no_commit_stands_outside_the_page_of_releases() -> None:
     ] == []
 
 
-def test_that_page_has_each_commit_once_and_a_column_for_each_release() -> None:
+def test_that_page_has_each_commit_once_and_the_formats_of_each_release() -> None:
     text = RELEASES.read_text(encoding="utf-8")
     assert HASH.findall(text) == list(reversed(COMMITS.values()))
     assert dict(re.findall(r"^\| ([\d.]+) \| (\w+) \|", text, re.MULTILINE)) == COMMITS
-    assert f"| format | {' | '.join(reversed(NEWEST_FIRST))} |" in text
+    first = NEWEST_FIRST.index("0.2.0")
+    assert f"| format | {' | '.join(reversed(NEWEST_FIRST[first:]))} |" in text
+    assert re.findall(r"^### New in (.*)", text, re.MULTILINE) == NEWEST_FIRST[:first]
 
 
 def test_the_changelog_has_every_release() -> None:

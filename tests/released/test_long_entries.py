@@ -6,7 +6,7 @@ import grpc
 import pytest
 
 from net.pb import rpc_pb2 as pb, rpc_pb2_grpc as stubs
-from tests.released.checkout import PREVIOUS, AbsentError, lay_out
+from tests.released.checkout import AbsentError, lay_out
 from tests.support.clusters import Cluster, running
 from tests.support.members import CHECKOUT, Member
 from tests.support.waiting import until
@@ -41,7 +41,7 @@ def test_a_cluster_that_is_stuck_on_a_long_entry_goes_on_after_the_upgrade(
     etcdctl: Path, tmp_path: Path
 ) -> None:
     try:
-        released = lay_out(tmp_path / "released", PREVIOUS)
+        released = lay_out(tmp_path / "released", "0.1.1")
     except AbsentError as error:
         pytest.skip(str(error))
     # An election would end the outage by itself, so a busy machine must not cause one.

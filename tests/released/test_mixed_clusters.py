@@ -61,23 +61,30 @@ def test_members_are_upgraded_one_by_one_and_back_before_the_last(
         passed(trial, tmp_path)
 
 
-def test_members_of_the_previous_release_work_beside_this_one_and_are_told_apart(
-    tmp_path: Path,
+@pytest.mark.parametrize(
+    ("release", "reported"),
+    [(PREVIOUS, PREVIOUS), pytest.param("0.1.1", "0.1.0", marks=pytest.mark.slow)],
+)
+def test_members_of_a_release_work_beside_this_one_and_are_told_apart(
+    tmp_path: Path, release: str, reported: str
 ) -> None:
     try:
-        previous = lay_out(tmp_path / "previous", PREVIOUS)
+        previous = lay_out(tmp_path / "previous", release)
     except AbsentError as error:
         pytest.skip(str(error))
     with under_load(tmp_path, 3, seed=7, clients=2, checkouts=(previous, TODAY, previous)) as trial:
         old, new, _ = trial.cluster.members
         assert [each["version"] for each in new.log_lines("starting trine")] == [TRINE_BUILD]
-        for member, build in ((old, "0.1.0"), (new, TRINE_BUILD)):
+        (was,) = (each["version"] for each in old.log_lines("starting trine"))
+        assert was.partition("+")[0] == reported
+        for member, build in ((old, was), (new, TRINE_BUILD)):
             assert member.metrics()[f'trine_version{{version="{build}"}}'] == 1
             doctor = partial(trine, "doctor", f"--endpoints={member.endpoint}")
-            mixed = f"Members run different releases: 0.1.0, {TRINE_BUILD}."
+            mixed = f"Members run different releases: {was}, {TRINE_BUILD}."
             until(lambda: mixed in doctor().out, "the doctor sees one release")  # noqa: B023
         status = trine("status", f"--endpoints={old.endpoint},{new.endpoint}", "-wjson")
-        assert [each.get("Trine") for each in json.loads(status.out)] == [None, TRINE_BUILD]
+        shown = None if release == "0.1.1" else was
+        assert [each.get("Trine") for each in json.loads(status.out)] == [shown, TRINE_BUILD]
         trial.restart(0, TODAY)
         trial.kill_leader()
         trial.restart(1, previous)

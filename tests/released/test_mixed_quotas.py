@@ -1,10 +1,10 @@
-"""Limits and automatic compaction beside a member of the previous release, which knows neither."""
+"""Limits and automatic compaction beside a member of release 0.1.1, which knows neither."""
 
 from pathlib import Path
 
 import pytest
 
-from tests.released.checkout import PREVIOUS, AbsentError, lay_out
+from tests.released.checkout import AbsentError, lay_out
 from tests.support.clusters import Cluster, running
 from tests.support.command import trine
 from tests.support.quotas import put, puts, refusal
@@ -19,7 +19,7 @@ def test_an_older_member_enforces_no_limit_and_keeps_the_same_data(
     cluster = Cluster.of(tmp_path, etcdctl, 3, "--quota-backend-bytes=1000000", own_flags=own_flags)
     new, old, other = cluster.members
     try:
-        old.checkout = other.checkout = lay_out(tmp_path / "previous", PREVIOUS)
+        old.checkout = other.checkout = lay_out(tmp_path / "previous", "0.1.1")
     except AbsentError as error:
         pytest.skip(str(error))
     with running(cluster):
