@@ -68,11 +68,15 @@ ENCRYPTED = Kind("encrypted", is_encrypted=True)
 USERS = Kind("users", has_users=True)
 TOKENS = Kind("tokens", ("t1", "t2"), has_tokens=True, tables=("tokens", "trust_store"))
 SCHEDULED = Kind("scheduled", tables=("backups",))
+ARCHIVED = Kind("archived", tables=("backups",))
 _OF_FIRST = (STOPPED, KILLED, BEHIND, CLUSTER, STORAGE)
-KINDS = {"0.1.0": _OF_FIRST, "0.1.1": (*_OF_FIRST, ENCRYPTED, USERS, TOKENS, SCHEDULED)}
+_OF_SECOND = (*_OF_FIRST, ENCRYPTED, USERS, TOKENS, SCHEDULED)
+KINDS = {"0.1.0": _OF_FIRST, "0.1.1": _OF_SECOND, "0.2.0": (*_OF_SECOND, ARCHIVED)}
 """What each release can write."""
 KEYS, BACKUPS = "keys", "backups"
-"""The file of ENCRYPTED with its keys, and the directory of SCHEDULED with its backup."""
+"""The file of ENCRYPTED with its keys, and the directory with the backups of a kind."""
+LIMITED = "/limited/"
+"""The prefix on which ARCHIVED has a limit of 1 KiB."""
 SNAPSHOT = "snapshot.db"
 """A file that a member sent as its snapshot."""
 

@@ -22,6 +22,7 @@ from jepsen.nemesis.admin_requests import ask, wait_until
 from net.pb import rpc_pb2 as pb
 from tests.released.checkout import lay_out
 from tests.released.kinds import (
+    ARCHIVED,
     BACKUPS,
     BEHIND,
     CLUSTER,
@@ -29,6 +30,7 @@ from tests.released.kinds import (
     KEYS,
     KILLED,
     KINDS,
+    LIMITED,
     SCHEDULED,
     SNAPSHOT,
     STOPPED,
@@ -75,6 +77,7 @@ class Maker:
             USERS: self.users,
             TOKENS: self.tokens,
             SCHEDULED: self.scheduled,
+            ARCHIVED: self.archived,
         }
         (self._directory / kind.name).mkdir(parents=True)
         writers[kind]()
@@ -202,6 +205,40 @@ class Maker:
         member.start("--backup-schedule=@yearly", f"--backup-dir={backups}")
         try:
             assert wait_until(lambda: len(rows_of(member, "backups")) > 1, PATIENCE_S)
+            assert member.stop() == 0
+        finally:
+            member.kill()
+
+    def archived(self) -> None:
+        """Write one with a limit that was restored from a backup under a new cluster id.
+
+        At the destination only the archive of changes has the second half of its data.
+        """
+        member, file = self._member(ARCHIVED), str(self._directory / "fetched.db")
+        where = f"--backup-dir={self._directory / ARCHIVED.name / BACKUPS}"
+
+        def start_and_back_up(*flags: str) -> None:
+            member.start("--backup-schedule=@yearly", where, *flags)
+            assert wait_until(lambda: len(rows_of(member, "backups")) > 1, PATIENCE_S)
+
+        def is_archived(revision: object) -> bool:
+            stretches = json.loads(self.trine("backup", "list", "--changes", "-wjson", where))
+            return any(each["last_revision"] == revision for each in stretches)
+
+        try:
+            member.start("--initial-cluster-token=earlier")
+            Writer(member.endpoint).first()
+            self.trine("quota", "set", LIMITED, "1KiB", f"--endpoints={member.endpoint}")
+            assert member.stop() == 0
+            start_and_back_up("--initial-cluster-token=earlier")
+            assert member.stop() == 0
+            shutil.rmtree(member.directory)
+            self.trine("backup", "fetch", "latest", file, where)
+            self.trine("snapshot", "restore", file, f"--data-dir={member.directory}")
+            start_and_back_up("--backup-changes=1s")
+            Writer(member.endpoint).second()
+            revision = observe(member.endpoint)["revision"]
+            assert wait_until(lambda: is_archived(revision), PATIENCE_S)
             assert member.stop() == 0
         finally:
             member.kill()

@@ -14,13 +14,24 @@ from pathlib import Path
 import pytest
 
 from jepsen.nemesis.corrupt import used_bytes
-from tests.released.checkout import FIRST, AbsentError
-from tests.released.kinds import BACKUPS, BEHIND, KINDS, SCHEDULED, SNAPSHOT, STOPPED, Kind
+from tests.released.checkout import FIRST, PREVIOUS, AbsentError
+from tests.released.kinds import (
+    ARCHIVED,
+    BACKUPS,
+    BEHIND,
+    KINDS,
+    LIMITED,
+    SCHEDULED,
+    SNAPSHOT,
+    STOPPED,
+    Kind,
+)
 from tests.released.make import EXPECTED, HERE, make, opened
-from tests.released.observing import Observed
+from tests.released.observing import Observed, observe
 from tests.released.packing import unpack
 from tests.support.command import trine
-from tests.support.members import CHECKOUT
+from tests.support.members import CHECKOUT, running
+from tests.support.quotas import put, refusal
 
 DATA = HERE / FIRST
 EACH = [
@@ -28,6 +39,14 @@ EACH = [
     for release, kinds in KINDS.items()
     for kind in kinds
 ]
+STARTED = [
+    each
+    if each.values[0] in (FIRST, PREVIOUS)
+    else pytest.param(*each.values, id=each.id, marks=pytest.mark.slow)
+    for each in EACH
+]
+"""Members start on the data of the releases in between only with --slow."""
+WITH_ARCHIVE = [each for each in KINDS if ARCHIVED in KINDS[each]]
 HASHES = {3929374080: 3971385215, 3816185805: 1769253653}
 """HashKV of 0.1.0, and etcd's for the same data, which Trine answers now."""
 
@@ -61,7 +80,7 @@ def laid_down(kind: Kind, directory: Path, data: Path = DATA) -> Path:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("release", "kind"), EACH)
+@pytest.mark.parametrize(("release", "kind"), STARTED)
 def test_data_of_a_release_open_whole_at_the_first_start_and_the_next(
     release: str, kind: Kind, tmp_path: Path
 ) -> None:
@@ -106,6 +125,49 @@ def test_a_scheduled_backup_of_a_release_verifies_and_has_all_data(
     whole = expected(HERE / release, SCHEDULED.name)
     del whole["backups"]  # A snapshot in etcd's format has no such table.
     assert opened(STOPPED, tmp_path, CHECKOUT) == whole
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", WITH_ARCHIVE)
+def test_a_limit_of_a_release_is_enforced(release: str, tmp_path: Path) -> None:
+    directory = laid_down(ARCHIVED, tmp_path, HERE / release)
+    with running(ARCHIVED.member(directory, *ARCHIVED.members)) as member:
+        outcomes = [put(member, f"{LIMITED}{number}", 600) for number in range(3)]
+    assert (outcomes[0], outcomes[-1]) == ("", refusal(LIMITED, "1 KiB"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", WITH_ARCHIVE)
+def test_the_archive_of_a_release_restores_all_data(release: str, tmp_path: Path) -> None:
+    where = f"--backup-dir={laid_down(ARCHIVED, tmp_path / 'old', HERE / release) / BACKUPS}"
+    file, member = str(tmp_path / SNAPSHOT), ARCHIVED.member(tmp_path, *ARCHIVED.members)
+    as_it_was = ("--bump-revision=0", "--no-mark-compacted")
+    for words in (
+        ("backup", "verify", where),
+        ("backup", "verify", "latest", where),  # Refused unless one cluster continues the other.
+        ("backup", "fetch", "--at=latest", file, where),
+        ("snapshot", "restore", file, f"--data-dir={member.directory}", *as_it_was),
+    ):
+        told = trine(*words)
+        assert told.code == 0, told.out + told.err
+    whole = expected(HERE / release, ARCHIVED.name)
+    del whole["backups"]
+    with running(member):
+        assert observe(member.endpoint) == whole
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", WITH_ARCHIVE)
+def test_a_restore_goes_above_the_one_that_a_release_noted(release: str, tmp_path: Path) -> None:
+    directory = laid_down(ARCHIVED, tmp_path, HERE / release)
+    member = ARCHIVED.member(directory, *ARCHIVED.members)
+    member.directory.rename(tmp_path / "lost")
+    unpack(HERE / FIRST / "snapshot.tar.xz", tmp_path)
+    told = trine("snapshot", "restore", str(tmp_path / SNAPSHOT), f"--data-dir={member.directory}")
+    assert told.code == 0, told.err
+    seen = expected(HERE / release, ARCHIVED.name)["revision"]
+    with running(member):
+        assert observe(member.endpoint)["revision"] > seen + 1_000_000
 
 
 @pytest.mark.full
