@@ -4,6 +4,7 @@ Rule: it needs no member, because backups matter when none runs. It reads the fl
 configuration file of `trine serve`.
 """
 
+import errno
 import os
 import sys
 import time
@@ -89,7 +90,8 @@ def verify(names: Sequence[str], **flags: str | None) -> None:
     """Restore backups into a scratch store and compare hashes.
 
     NAMES are names from the list, or "latest"; by default all, and the archive of changes. It needs
-    twice a backup's size in TMPDIR. The exit code is 1 if a backup fails, or if there is none.
+    twice a backup's size in TMPDIR. The exit code is 1 if a backup fails or cannot be checked, or
+    if there is none.
     """
     has_failed = False
     read = settings_of(flags)
@@ -98,8 +100,13 @@ def verify(names: Sequence[str], **flags: str | None) -> None:
         destination = storage.backups
         for each in _named(destination, names):
             try:
-                with TemporaryDirectory(prefix="trine-verify-") as scratch:
+                with _scratch() as scratch:
                     _verified_copy(destination, each, scratch, disk)
+            except _NoScratchError as fault:
+                has_failed = True
+                room = size_text(2 * each.size_bytes)
+                remedy = f"set TMPDIR to a writable directory with {room} free"
+                say(f"SKIPPED {each.name}: not checked ({fault}): {remedy}")
             except (BackupError, OSError) as fault:
                 has_failed = True
                 say(f"FAILED  {each.name}: {reason_of(fault)}")
@@ -267,6 +274,26 @@ def _verified_copy(destination: Destination, chosen: BackupFile, scratch: str, d
     except (StoreError, KeyMissing) as fault:
         raise BackupError(str(fault).replace(path, "the file")) from fault
     return path
+
+
+class _NoScratchError(Exception):
+    """There is no place to verify a backup in, which says nothing about the backup."""
+
+
+@contextmanager
+def _scratch() -> Generator[str]:
+    """Yield a temporary directory. Raises _NoScratchError if there is none, or if it fills up."""
+    try:
+        directory = TemporaryDirectory(prefix="trine-verify-")
+    except OSError as fault:
+        raise _NoScratchError(reason_of(fault)) from fault
+    with directory as path:
+        try:
+            yield path
+        except OSError as fault:
+            if fault.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
+            raise _NoScratchError(f"{os.path.dirname(path)} is full") from fault
 
 
 def _time(one: BackupFile) -> str:

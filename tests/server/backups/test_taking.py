@@ -11,6 +11,7 @@ import pytest
 from attrs import evolve
 
 from net.backup import etcd_buckets
+from net.disk import DiskFull
 from server.backups.taking import Order, store_copy, take
 from server.configuration.backups import Location, Retention
 from server.destinations.destination import Directory, open_destination
@@ -218,6 +219,21 @@ def test_verify_names_a_damaged_backup_and_goes_on(order, tmp_path):
     ])  # fmt: skip
     fetched = backup(order, "fetch", names[0], str(tmp_path / "fetched.db"))
     assert (fetched.code, list(tmp_path.glob("*fetch*"))) == (1, [])
+
+
+@pytest.mark.parametrize("lack", ["No such file or directory", "is full"])
+def test_verify_blames_no_backup_for_its_temporary_directory(order, tmp_path, monkeypatch, lack):
+    def fill(descriptor):
+        raise DiskFull("the copy")
+
+    name = take(order).name
+    if lack == "is full":
+        monkeypatch.setattr("os.fsync", fill)
+    else:
+        monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "absent"))
+    told = backup(order, "verify")
+    assert (told.code, told.out.partition(" (")[0]) == (1, f"SKIPPED {name}: not checked")
+    assert f"{lack}): set TMPDIR to a writable directory" in told.out
 
 
 def test_latest_is_refused_among_backups_of_two_clusters(order):
