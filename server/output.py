@@ -9,10 +9,11 @@ Text that others chose is printed with its control characters escaped: by `say`,
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import contextmanager
 from io import StringIO
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 from rich import box
@@ -106,3 +107,9 @@ def say(text: str) -> None:
 def tell(command: str, sentence: str) -> None:
     """Print an error to standard error."""
     click.echo(escaped_lines(f"trine {command}: {sentence}"), err=True)
+
+
+def fail(command: str, sentence: str, code: int = 1) -> NoReturn:
+    """Print an error, and end the command."""
+    tell(command, sentence)
+    sys.exit(code)

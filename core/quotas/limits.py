@@ -128,11 +128,11 @@ def bytes_of(size: str, quota_bytes: int) -> int:
     return numerator * _UNIT_BYTES[unit] // denominator
 
 
-def size_text(size_bytes: int) -> str:
-    """Return a size for people, such as "1.5 GiB"."""
+def size_text(size_bytes: int, *, keeps_zero: bool = False) -> str:
+    """Return a size for people, such as "1.5 GiB" or "2 GiB"; with `keeps_zero` "2.0 GiB"."""
     power = min(max(size_bytes.bit_length() - 1, 0) // 10, 4)
     whole, tenths = divmod((size_bytes * 10 + (1 << 10 * power) // 2) >> 10 * power, 10)
-    number = f"{whole}.{tenths}" if tenths else str(whole)
+    number = f"{whole}.{tenths}" if tenths or (keeps_zero and power) else str(whole)
     return f"{number} {('B', 'KiB', 'MiB', 'GiB', 'TiB')[power]}"
 
 

@@ -12,7 +12,6 @@ from collections.abc import Generator
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import NoReturn
 
 import click
 
@@ -31,7 +30,7 @@ from server.cli.service import installed_service
 from server.directory.opening import state_faults
 from server.encryption import directory
 from server.encryption.inventory import DAMAGED, PLAIN, keys_needed
-from server.output import json_text, progress, table, tell
+from server.output import fail, json_text, progress, table
 
 
 @click.group()
@@ -62,7 +61,7 @@ def _prepend(path: str, key: Key) -> None:
     """Replace a key file atomically; it keeps its owner and permissions."""
     disk, new = RealDisk(), f"{path}.new"
     if disk.exists(new):
-        _fail("add-key", f"{new} exists: if no other add-key is running, delete it.")
+        fail("encryption add-key", f"{new} exists: if no other add-key is running, delete it.")
     # Created first and exclusively: of two commands at a time, one would lose the other's key.
     with closing(disk.create(new)) as file:
         try:
@@ -99,7 +98,7 @@ def status(paths: tuple[str, ...], write_out: str) -> None:
     keyring = keyring_of(given_disk())
     needed = dict(found for path in paths for found in keys_needed(path))
     if not needed:
-        _fail("status", "these paths have no store, journal or snapshot.", 2)
+        fail("encryption status", "these paths have no store, journal or snapshot.", 2)
     given = [] if keyring is None else [key.id for key in keyring.keys]
     unneeded = [key for key in given[1:] if key not in needed.values()]
     missing = sorted(set(needed.values()) - {*given, PLAIN, DAMAGED}) if given else []
@@ -167,14 +166,18 @@ def _require_encrypted(path: str) -> None:
     """Refuse anything but an encrypted data directory of this user."""
     marker = Path(path, "format")
     if not marker.is_file() or marker.read_bytes() != directory.ENCRYPTED_TEXT.encode():
-        _fail("decrypt", f"{path} is not an encrypted data directory.", 2)
+        fail("encryption decrypt", f"{path} is not an encrypted data directory.", 2)
     if (owner := marker.stat().st_uid) != os.geteuid():
-        _fail("decrypt", f"run this as user {owner}, or the member cannot read the new files.", 2)
+        fail(
+            "encryption decrypt",
+            f"run this as user {owner}, or the member cannot read the new files.",
+            2,
+        )
 
 
 def _copy(command: str, source: Disk, path: str, target: Disk, to: str) -> None:
     if os.path.lexists(to):
-        _fail(command, f"{to} exists: give a new name.", 2)
+        fail(f"encryption {command}", f"{to} exists: give a new name.", 2)
     with _told(command), progress() as advance:
         verify(path, disk=source)
         report = partial(advance, f"{command}ing")
@@ -194,11 +197,10 @@ def _told(command: str) -> Generator[None]:
     try:
         yield
     except DiskLocked as fault:
-        _fail(command, f"a member is running on {os.path.dirname(fault.filename)}: stop it.", 2)
+        fail(
+            f"encryption {command}",
+            f"a member is running on {os.path.dirname(fault.filename)}: stop it.",
+            2,
+        )
     except (StoreError, JournalDamaged, JournalUnreadable, KeysUnreadable) as fault:
-        _fail(command, f"{fault}.")
-
-
-def _fail(command: str, sentence: str, code: int = 1) -> NoReturn:
-    tell(f"encryption {command}", sentence)
-    sys.exit(code)
+        fail(f"encryption {command}", f"{fault}.")

@@ -6,9 +6,8 @@ scripts for one work with the other.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterable
-from typing import Final, NoReturn, TypeVar
+from typing import Final, TypeVar
 
 import click
 
@@ -16,7 +15,7 @@ from net.pb import rpc_pb2 as pb
 from net.store.escaping import escaped
 from server.cli.client import access_of, access_options
 from server.client.calls import Access, CallError, call, reachable, status as ask_status
-from server.output import fields, json_text, table, tell
+from server.output import fail, fields, json_text, table
 
 COLUMNS: Final = ("ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER")
 _ANSWER = TypeVar("_ANSWER")
@@ -165,8 +164,8 @@ def move_leader(member_id: int, **options: object) -> None:
                 click.echo(f"Leadership transferred from {status.leader:x} to {member_id:x}")
                 return
     except CallError as fault:
-        _fail("move-leader", str(fault))
-    _fail("move-leader", f"no leader endpoint given at {','.join(access.endpoints)}")
+        fail("move-leader", str(fault))
+    fail("move-leader", f"no leader endpoint given at {','.join(access.endpoints)}")
 
 
 def _call(
@@ -176,7 +175,7 @@ def _call(
         endpoint, _ = reachable(access)
         return call(access, endpoint, f"Cluster/{method}", request, decode)
     except CallError as fault:
-        _fail("member", str(fault))
+        fail("member", str(fault))
 
 
 def _access(options: dict[str, object]) -> Access:
@@ -219,8 +218,3 @@ def _row(each: pb.Member) -> tuple[str, ...]:
         ",".join(each.clientURLs),
         "true" if each.isLearner else "false",
     )
-
-
-def _fail(command: str, sentence: str) -> NoReturn:
-    tell(command, sentence)
-    sys.exit(1)

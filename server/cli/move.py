@@ -36,7 +36,7 @@ from server.move.moving_in import MovingInError, Target
 from server.move.running_etcd import MoveError
 from server.move.source_service import Service, ServiceError, service_of
 from server.move.sources.choice import source_of
-from server.output import say, tell
+from server.output import fail, say, tell
 from server.process.peering import founding, identity_of
 from server.replacement.checks import Start, Successor
 
@@ -152,12 +152,12 @@ def _told(target: Target) -> Generator[None]:
         yield
     except KeyboardInterrupt:
         if target.is_switched:
-            _fail(f"{target.name} has the data already, and the source takes no writes.")
-        _fail("broken off.")
+            fail("move", f"{target.name} has the data already, and the source takes no writes.")
+        fail("move", "broken off.")
     except (CallError, MoveError, MovingInError, ServiceError, SnapshotBroken, StoreError) as fault:
-        _fail(f"{str(fault).rstrip('.')}.")
+        fail("move", f"{str(fault).rstrip('.')}.")
     except OSError as fault:
-        _fail(f"{fault.filename or target.name}: {fault.strerror}.")
+        fail("move", f"{fault.filename or target.name}: {fault.strerror}.")
 
 
 def _abort(target: Target, access: Callable[[str], Access]) -> None:
@@ -321,8 +321,3 @@ def _serve(config: Config, flags: tuple[str, ...]) -> NoReturn:
         *addresses,
     ]
     os.execv(sys.executable, [*command, "serve", f"--data-dir={config.data_dir}", *flags])
-
-
-def _fail(sentence: str) -> NoReturn:
-    tell("move", sentence)
-    sys.exit(1)

@@ -14,6 +14,8 @@ from typing import Final, NamedTuple
 
 import attrs
 
+from core.quotas.limits import size_text as rounded_size
+
 IDLE_BYTES: Final = 96 << 20  # the interpreter, the libraries, buffers of the journal and the store
 SLACK_DIVISOR: Final = 5
 NEAR_LIMIT_PERCENT: Final = 90
@@ -88,11 +90,8 @@ def resident_bytes() -> int:
 
 
 def size_text(size_bytes: int) -> str:
-    """Return a size as people read it: `8.0 GiB`, `512 MiB`."""
-    for unit, scale in (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)):
-        if size_bytes >= scale:
-            return f"{size_bytes / scale:.1f} {unit}"
-    return f"{size_bytes} B"
+    """Return a measured size, always with its tenths: `8.0 GiB`."""
+    return rounded_size(int(size_bytes), keeps_zero=True)
 
 
 def _machine(proc: str) -> list[MemoryLimit]:
