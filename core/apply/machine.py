@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, get_args
 
 from core.apply.auth import AuthChanged, TokenIssued, apply_auth_change, log_in
+from core.apply.batches import apply_batch
 from core.apply.management import manage, revoke_removed
 from core.apply.membership import publish, reconfigure
 from core.apply.txn import check_put_against, delete_range, put, run
@@ -57,6 +58,7 @@ from core.model.operations import (
     Put,
     RoleAssign,
     Txn,
+    WriteBatch,
 )
 from core.model.records import Version
 from core.model.tuples import new
@@ -128,6 +130,8 @@ def apply(
     match command:
         case DeleteRange():
             return apply_delete_range(state, command)
+        case WriteBatch():
+            return Applied(*apply_batch(state, command))
         case LeaseGrant():
             return _grant(state, command, index)
         case LeaseRevoke():
@@ -194,6 +198,8 @@ def grows(command: Command) -> bool:
     command = plain(command)
     if type(command) is Txn:
         return puts_anything(command.success) or puts_anything(command.failure)
+    if type(command) is WriteBatch:
+        return puts_anything(command.writes)
     return type(command) in (Put, LeaseGrant)
 
 

@@ -15,7 +15,7 @@ from core.events.effects import Effect, Erase, Reply
 from core.model.answers import Answer, CompactAnswer, LeaseRevokeAnswer
 from core.model.codec import Proposed
 from core.model.errors import TXN_READS_LEFT_OUT, Failure
-from core.model.operations import Command, Compact, LeaseExpire, Put, Txn
+from core.model.operations import Command, Compact, LeaseExpire, Put, Txn, WriteBatch
 from core.model.records import Version
 from core.mvcc.compaction import is_scrubbed, scrub_step
 from core.mvcc.state import State
@@ -113,7 +113,10 @@ class Applier:
         # A transaction reads its ranges only for a client that waits here.
         reads = is_own and is_write and self._may_read(sequence, bare)
         applied = apply(node.state, command, index, term, node.counts, reads)
-        self._effects.append(applied)
+        if type(bare) is WriteBatch:
+            self._effects += by_revision(applied)
+        else:
+            self._effects.append(applied)
         answer: Answer = applied.answer
         if applied.facts:
             self._on_facts(applied)
@@ -138,6 +141,11 @@ class Applier:
         if type(write) is not Txn or sequence not in self._admission.writes.proposed:
             return True
         return self._admission.may_read(self._node.state, write, self._node.counts)
+
+
+def by_revision(batch: Applied) -> list[Applied]:
+    """Return an effect for each revision of a write batch: the store numbers rows within each."""
+    return [Applied(batch.answer, (change,)) for change in batch.changes] or [batch]
 
 
 def _allowed(

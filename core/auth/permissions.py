@@ -46,6 +46,7 @@ from core.model.operations import (
     AlarmSet,
     AuthenticatedCommand,
     AuthenticatedQuery,
+    BatchDryRun,
     Command,
     Compact,
     DeleteRange,
@@ -61,6 +62,7 @@ from core.model.operations import (
     Range,
     RangeStream,
     Txn,
+    WriteBatch,
 )
 from core.model.tuples import new
 from core.mvcc.state import Lease, LeaseChecks, State
@@ -85,7 +87,7 @@ _OF_ROOT = frozenset(
     (
         AuthEnable, AuthDisable, UserAdd, UserDelete, UserChangePassword, UserGrantRole,
         UserRevokeRole, UserList, RoleAdd, RoleDelete, RoleGrantPermission, RoleRevokePermission,
-        RoleList, HashKv, RootBarrier,
+        RoleList, HashKv, RootBarrier, WriteBatch, BatchDryRun,
     )
 )  # fmt: skip
 _OF_USERS = frozenset((LeaseGrant, AlarmList))

@@ -151,6 +151,14 @@ class MembersAnswer(NamedTuple):
     members: Sequence[Member]
 
 
+class BatchAnswer(NamedTuple):
+    """Without failed guards the batch is written, and its last write has this revision."""
+
+    revision: int
+    failed_guards: tuple[int, ...] = ()
+    """Their positions in the batch."""
+
+
 class Done(NamedTuple):
     """The answer with only a header: barriers, expiries, no-ops, changes of users and roles."""
 
@@ -202,6 +210,7 @@ Answer: TypeAlias = (
     | HashKvAnswer
     | RangeChunk
     | MembersAnswer
+    | BatchAnswer
     | Done
     | AuthStatusAnswer
     | TokenAnswer

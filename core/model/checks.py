@@ -7,6 +7,8 @@ from bisect import bisect_left, bisect_right, insort
 from collections.abc import Sequence
 
 from core.model.errors import (
+    BATCH_MALFORMED,
+    BATCH_TOO_LARGE,
     DUPLICATE_KEY,
     EMPTY_KEY,
     INVALID_SORT_OPTION,
@@ -19,8 +21,26 @@ from core.model.errors import (
     VALUE_PROVIDED,
     Failure,
 )
-from core.model.limits import MEMBER_TEXT_CHARS_MAX, MEMBER_URLS_MAX
-from core.model.operations import DeleteRange, Operation, Put, Range, SortOrder, SortTarget, Txn
+from core.model.limits import (
+    BATCH_BYTES_MAX,
+    BATCH_GUARDS_MAX,
+    BATCH_RANGE_GUARDS_MAX,
+    BATCH_WRITES_MAX,
+    MEMBER_TEXT_CHARS_MAX,
+    MEMBER_URLS_MAX,
+    PART_BYTES_MAX,
+)
+from core.model.operations import (
+    Compare,
+    DeleteRange,
+    Operation,
+    Put,
+    Range,
+    SortOrder,
+    SortTarget,
+    Txn,
+    WriteBatch,
+)
 
 KeySpan = tuple[bytes, bytes]
 """[begin, end) with b"" as an end beyond every key."""
@@ -77,6 +97,31 @@ def check_txn(txn: Txn, ops_max: int) -> Failure | None:
     )
 
 
+def check_batch(batch: WriteBatch) -> Failure | None:
+    """Refuse a write batch that is too large, has an empty key, or a write that is not plain."""
+    guards, writes = batch
+    parts: tuple[Compare | Put | DeleteRange, ...] = (*guards, *writes)
+    if (
+        len(writes) > BATCH_WRITES_MAX
+        or len(guards) > BATCH_GUARDS_MAX
+        or sum(bool(each.range_end) for each in guards) > BATCH_RANGE_GUARDS_MAX
+        or sum(map(part_bytes, parts)) > BATCH_BYTES_MAX
+    ):
+        return BATCH_TOO_LARGE
+    if not all(each.key for each in parts):
+        return EMPTY_KEY
+    return None if all(map(_is_plain, writes)) else BATCH_MALFORMED
+
+
+def part_bytes(part: Compare | Put | DeleteRange) -> int:
+    """Return what a guard or a write counts towards `BATCH_BYTES_MAX`."""
+    if isinstance(part, Put):
+        return PART_BYTES_MAX + len(part.key) + len(part.value)
+    operand = part.operand if isinstance(part, Compare) else 0
+    operand_bytes = len(operand) if isinstance(operand, bytes) else 0
+    return PART_BYTES_MAX + len(part.key) + len(part.range_end) + operand_bytes
+
+
 def check_member(urls: Sequence[str], name: str = "") -> Failure | None:
     """Refuse a member with too many URLs, or with too long ones."""
     if len(urls) > MEMBER_URLS_MAX or len(name) + sum(map(len, urls)) > MEMBER_TEXT_CHARS_MAX:
@@ -95,6 +140,12 @@ def has_default_order(query: Range) -> bool:
 def has_revision_filters(query: Range) -> bool:
     """Whether any bound on mod or create revision is set."""
     return bool(query.min_mod or query.max_mod or query.min_create or query.max_create)
+
+
+def _is_plain(write: Put | DeleteRange) -> bool:
+    if isinstance(write, Put):
+        return not (write.prev_kv or write.ignore_value or write.ignore_lease)
+    return not (write.prev_kv or write.range_end)
 
 
 def _check_operations(txn: Txn, ops_max: int) -> Failure | None:

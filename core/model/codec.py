@@ -2,7 +2,7 @@
 
 A pack is a version byte and its commands, each after its u32 length. A command is a kind byte and
 the proposal id (origin u64, sequence u64), then its fields: u32 lengths before bytes, i64 for
-numbers, all big-endian. Kinds up to 10 and 32 are in use here, 16 to 22 by
+numbers, all big-endian. Kinds up to 10, 32 and 66 are in use here, 16 to 22 by
 `core.model.member_codec`, 33 to 44 by `core.auth.command_codec`; up to 63 are reserved for users
 and roles, 64 is the management database's. Decoding returns exactly what was encoded or raises
 `CodecError`: a member that cannot read its log must not guess. Encoding raises for a value that
@@ -38,6 +38,7 @@ from core.model.operations import (
     Range,
     RoleAssign,
     Txn,
+    WriteBatch,
 )
 from core.model.tuples import new
 
@@ -85,7 +86,9 @@ _OPERAND_TO_KEY = Struct(">qBqBII")
 LONG_ENTRY_KIND = 65
 """A capability, not a command: a member that reads this kind accepts entries above
 `PACK_BYTES_MAX`."""
-NEWEST_KIND = LONG_ENTRY_KIND
+BATCH_KIND = 66
+"""A write batch, laid out as a transaction without `failure`."""
+NEWEST_KIND = BATCH_KIND
 """The newest kind of command that this build reads. Members tell it each other: no kind enters the
 log before all of them read it."""
 
@@ -239,6 +242,10 @@ def _body(command: Command) -> tuple[int, bytes]:
             raise AssertionError("INV-CODEC-EXACT: puts and txns have one form, that of `encode`")
         case DeleteRange():
             return _DELETE_KIND, b"".join(_delete_fields(command))
+        case WriteBatch(guards, writes):
+            parts: list[bytes] = []
+            _append_txn(parts, Txn(guards, writes, ()))
+            return BATCH_KIND, b"".join(parts)
         case LeaseGrant():
             return _GRANT_KIND, _TWO_I64.pack(command.id, command.ttl_s)
         case LeaseRevoke():
@@ -410,6 +417,8 @@ def _read_command(kind: int, reader: _Reader) -> Command:
             return AuthenticatedCommand(user, auth_revision, _read_command(inner, reader))
         case 64:
             return read_management(reader.take(len(reader.data) - reader.position))
+        case 66:
+            return _read_batch(reader)
         case _ if kind in AUTH_KINDS:
             return read_auth(kind, reader.take(len(reader.data) - reader.position))
         case _:
@@ -463,6 +472,14 @@ def _read_txn(reader: _Reader) -> Txn:
     )
     reader.depth -= 1
     return txn
+
+
+def _read_batch(reader: _Reader) -> WriteBatch:
+    guards, success, failure = _read_txn(reader)
+    writes = tuple(op for op in success if isinstance(op, (Put, DeleteRange)))
+    if failure or len(writes) != len(success):
+        raise ValueError("a write batch has only puts and deletions")
+    return WriteBatch(guards, writes)
 
 
 def _read_compare(reader: _Reader) -> Compare:

@@ -126,6 +126,18 @@ TXN_READS_LEFT_OUT = Failure(
     "trine: the transaction was applied, but its reads have grown too large to be answered",
 )
 
+BATCH_TOO_LARGE = Failure(INVALID_ARGUMENT, "trine: the write batch is too large; split it")
+BATCH_MALFORMED = Failure(
+    INVALID_ARGUMENT,
+    "trine: a write batch has plain writes of single keys, and a dry run only their sizes",
+)
+BATCH_INCOMPLETE = Failure(INVALID_ARGUMENT, "trine: the write batch lacks its last message")
+BATCH_TOO_EARLY = Failure(
+    UNIMPLEMENTED,
+    "trine: write batches can be used once all members run 0.3.0 or later, "
+    "and this member has met each of them",
+)
+
 STREAM_NO_SORT = Failure(UNIMPLEMENTED, "RangeStream does not support custom sort orders")
 STREAM_NO_FILTERS = Failure(UNIMPLEMENTED, "RangeStream does not support revision filters")
 

@@ -52,6 +52,15 @@ longer command gets a pack of its own: a long entry."""
 PROPOSALS_WAITING_MAX = 20_000
 """Commands proposed and not yet applied; more are refused with "too many requests"."""
 
+BATCH_BYTES_MAX = 16 << 20
+"""A write batch, by `core.model.checks.part_bytes`. Heartbeats wait behind its entry: for four
+followers at 1 Gbit/s about half an election timeout."""
+BATCH_WRITES_MAX = 10_000
+BATCH_GUARDS_MAX = 30_000
+BATCH_RANGE_GUARDS_MAX = 8
+"""Each may visit all keys."""
+DRY_RUN_KEYS_MAX = 50_000
+
 CHANGES_WAITING_MAX = 64
 """Membership changes that may wait for the one in progress."""
 MEMBER_URLS_MAX = 256

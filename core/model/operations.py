@@ -3,6 +3,7 @@
 Named tuples, because one is made per request on the hot path. `core.model.checks` validates them.
 """
 
+from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple, TypeAlias
 
@@ -126,6 +127,16 @@ class Txn(NamedTuple):
 
 
 Operation: TypeAlias = Range | Put | DeleteRange | Txn
+
+
+class WriteBatch(NamedTuple):
+    """If all guards hold, do the writes in order, each in a revision of its own; else do none.
+
+    The guards see the state before the first write. A write names one key, and has no flags.
+    """
+
+    guards: tuple[Compare, ...]
+    writes: tuple[Put | DeleteRange, ...]
 
 
 class Compact(NamedTuple):
@@ -271,6 +282,7 @@ Command: TypeAlias = (
     | Authenticate
     | AuthenticatedCommand
     | ManagementChange
+    | WriteBatch
 )
 
 
@@ -313,6 +325,16 @@ class Barrier(NamedTuple):
     """A linearizable read without data."""
 
 
+WriteSize: TypeAlias = tuple[bytes, int | None]
+"""A key, and the bytes of the value that is put; None for a deletion."""
+
+
+class BatchDryRun(NamedTuple):
+    """Ask whether write batches with these writes would be admitted now."""
+
+    sizes: tuple[WriteSize, ...]
+
+
 PlainQuery: TypeAlias = (
     Range
     | Txn
@@ -324,6 +346,7 @@ PlainQuery: TypeAlias = (
     | RangeStream
     | Barrier
     | AuthQuery
+    | BatchDryRun
 )
 
 
@@ -356,3 +379,8 @@ def is_serializable(txn: Txn) -> bool:
     return all(type(op) is Range and op.serializable for op in txn.success) and all(
         type(op) is Range and op.serializable for op in txn.failure
     )
+
+
+def sizes_of(writes: Iterable[Put | DeleteRange]) -> tuple[WriteSize, ...]:
+    """Return what the quota and the limits need to know of a batch's writes."""
+    return tuple((each.key, len(each.value) if isinstance(each, Put) else None) for each in writes)

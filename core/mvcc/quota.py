@@ -3,6 +3,7 @@
 A transaction counts as its heavier branch. Source: etcd server/storage/quota.go (behaviour).
 """
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from core.model.limits import KEY_COST_BYTES, LEASE_COST_BYTES, VERSION_COST_BYTES
@@ -13,10 +14,13 @@ from core.model.operations import (
     Operation,
     Put,
     Txn,
+    WriteSize,
 )
 
 EMPTY_BYTES = 20 << 10
 """The size that a member without data reports, as etcd does: clients divide by it."""
+_NUMBERS_BYTES_MAX = 64
+"""Revisions, version, lease and lengths in a record. They matter only for thousands of writes."""
 
 
 class Sizes(NamedTuple):
@@ -52,10 +56,22 @@ def cost_of(command: Command) -> int:
             return 0
 
 
+def cost_of_writes(sizes: Sequence[WriteSize]) -> int:
+    """Return the most bytes that the writes of a batch add to the account; 0 if none is a put."""
+    if all(size is None for _, size in sizes):
+        return 0
+    return sum(put_cost(key, size or 0) + _NUMBERS_BYTES_MAX for key, size in sizes)
+
+
+def put_cost(key: bytes, value_bytes: int) -> int:
+    """Return the bytes that a new key adds to the account, without the numbers of its record."""
+    return KEY_COST_BYTES + VERSION_COST_BYTES + 2 * len(key) + value_bytes
+
+
 def _cost(op: Operation) -> int:
     match op:
         case Put():
-            return KEY_COST_BYTES + VERSION_COST_BYTES + 2 * len(op.key) + len(op.value)
+            return put_cost(op.key, len(op.value))
         case Txn():
             return max(sum(map(_cost, op.success)), sum(map(_cost, op.failure)))
         case _:

@@ -19,6 +19,10 @@ EACH_RESOURCE = ""
 """Stands in place of a prefix for the limit of each resource."""
 UNLIMITED = "unlimited"
 UNLIMITED_BYTES = 1 << 62
+CROWDED_PERCENT = 80
+"""Once live data takes this share of the quota, the largest resources are refused."""
+SHARED_PERCENT = 90
+"""At this share all are. The rest is for vital resources, updates, deletions and history."""
 
 _EACH_RESOURCE_ROW = "quota.each-resource"
 _PREFIX_ROW = "quota.prefix:"
@@ -58,6 +62,28 @@ class Limits(NamedTuple):
         """
         is_exempt = not resource.name or resource.is_vital or resource.prefix in self.by_prefix
         return None if is_exempt else self.each_resource
+
+    @property
+    def add_up(self) -> bool:
+        """Whether `shared_limit` is in force: it comes with the limit of each resource."""
+        return self.each_resource is not None and not self.each_resource.is_unlimited
+
+    def is_sharing(self, resource: Resource | None) -> bool:
+        """Whether `shared_limit` applies to a resource. A limit of its own does not exempt it."""
+        if resource is None or not resource.name or resource.is_vital:
+            return False
+        own = self.by_prefix.get(resource.prefix)
+        return self.add_up and not (own is not None and own.is_unlimited)
+
+
+def shared_limit(live_bytes: int, quota_bytes: int) -> int:
+    """Return the size from which a resource is refused, if all keys and leases take `live_bytes`.
+
+    It is the room that is left, so the largest resources stop first and small ones go on.
+    """
+    if live_bytes < quota_bytes * CROWDED_PERCENT // 100:
+        return UNLIMITED_BYTES
+    return max(0, quota_bytes * SHARED_PERCENT // 100 - live_bytes)
 
 
 def limits_in_force(config: NodeConfig, management: Management) -> Limits:

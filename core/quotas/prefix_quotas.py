@@ -3,20 +3,39 @@
 The rule (INV-PREFIX-LIMIT): a member refuses a put if the live bytes below a limited prefix of its
 key have reached the limit, and the put creates the key or adds more than `GROWTH_BYTES_MAX` to its
 value. Like the quota, it is judged before the proposal, at the state that the member has applied:
-the log and its application stay those of every release.
+the log and its application stay those of every release. Near the quota `shared_limit` lowers the
+limit of each resource, so that together they cannot fill it.
 """
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 
 from core.model.errors import RESOURCE_EXHAUSTED, Failure
 from core.model.incremental import IncrementalJob, Steps
-from core.model.operations import Command, CompareResult, CompareTarget, Operation, Put, Txn
+from core.model.operations import (
+    Command,
+    CompareResult,
+    CompareTarget,
+    Operation,
+    Put,
+    Txn,
+    WriteSize,
+)
 from core.model.settings import NodeConfig
+from core.mvcc.quota import put_cost
 from core.mvcc.state import State
-from core.quotas.accounts import Account, Accounts
+from core.mvcc.usage import history_bytes
+from core.quotas.accounts import Account, Accounts, Cell
 from core.quotas.counts import Counts
-from core.quotas.limits import UNLIMITED_BYTES, Limits, limits_in_force, size_text
+from core.quotas.limits import (
+    CROWDED_PERCENT,
+    UNLIMITED_BYTES,
+    Limits,
+    limits_in_force,
+    shared_limit,
+    size_text,
+)
 from core.quotas.report import Report
 from core.quotas.reporting import SLICE_ROWS, report_of
 
@@ -65,10 +84,10 @@ class PrefixQuotas:
             return None
         if self._state.resident_bytes >= self.judges_from_bytes:
             self._follow()
-        if self._room_bytes > 0:
+        if self._state.resident_bytes < self.judges_from_bytes and self._room_bytes > 0:
             return None
-        guards = (each for key in keys for each in self._counts.accounts.cell_of(key).guards)
-        return next((each for each in guards if each.room_bytes <= 0), None)
+        cells, shared_bytes = map(self._counts.accounts.cell_of, keys), self._shared_limit()
+        return next(filter(None, (self._full(cell, shared_bytes, {}) for cell in cells)), None)
 
     def refuse(self, command: Command) -> Failure | None:
         """Return the error for a command that a limit refuses, and count it; else None."""
@@ -76,14 +95,45 @@ class PrefixQuotas:
             return None
         account.refused += 1
         self.refusals += 1
-        # A resource's prefix begins with what any client may have written.
-        text = account.prefix.decode(errors="backslashreplace")
-        prefix = self.refused_prefix = text if text.isprintable() else ascii(text)[1:-1]
-        return Failure(
-            RESOURCE_EXHAUSTED,
-            f"trine: {prefix} has reached its limit of {size_text(account.limit_bytes)}: delete "
-            f"objects below it, or raise the limit: trine quota set {_quoted(prefix)} SIZE",
-        )
+        self.refused_prefix = _printable(account.prefix)
+        return _failure(account, "has reached", account.room_bytes, self._shared_limit())
+
+    def refusal_of_all(self, sizes: Sequence[WriteSize]) -> Failure | None:
+        """Return the error if a limit would refuse one of these writes, done one by one."""
+        if not any(self.limits):
+            return None
+        self._follow()
+        live, live_bytes = self._state.index.live, self._live_bytes()
+        added, written = Counter[Account](), dict[bytes, int | None]()
+        for key, size in sizes:
+            was = written.get(key, live[key].value_size if key in live else None)
+            cell = self._counts.accounts.cell_of(key)
+            if size is not None and _grows(was, size):
+                shared_bytes = shared_limit(live_bytes, self._config.quota_bytes)
+                if (full := self._full(cell, shared_bytes, added)) is not None:
+                    return _failure(full, "would pass", full.room_bytes - added[full], shared_bytes)
+            written[key] = size
+            grown_bytes = _held_bytes(key, size) - _held_bytes(key, was)
+            live_bytes += grown_bytes
+            for account in cell.accounts:
+                added[account] += grown_bytes
+        return None
+
+    def _full(self, cell: Cell, shared_bytes: int, added: Mapping[Account, int]) -> Account | None:
+        """Return the narrowest account that refuses a cell's keys, with `added` bytes more."""
+        for each in cell.guards:
+            live_bytes = each.live_bytes + added.get(each, 0)
+            if live_bytes >= each.limit_bytes or (
+                live_bytes >= shared_bytes and self.limits.is_sharing(each.resource)
+            ):
+                return each
+        return None
+
+    def _shared_limit(self) -> int:
+        return shared_limit(self._live_bytes(), self._config.quota_bytes)
+
+    def _live_bytes(self) -> int:
+        return self._state.resident_bytes - history_bytes(self._state)
 
     # What the node tells.
 
@@ -170,7 +220,11 @@ class PrefixQuotas:
         self.due_at = 0 if self._recount or self._lacks_accounts else counts.due_at
         # Live bytes grow no faster than the whole account, unless something is freed.
         is_known = counts.is_current or not any(self.limits)
-        self.judges_from_bytes = self._state.resident_bytes + self._room_bytes if is_known else 0
+        room_bytes = self._room_bytes
+        if self.limits.add_up:
+            crowded_bytes = self._config.quota_bytes * CROWDED_PERCENT // 100
+            room_bytes = min(room_bytes, crowded_bytes - self._live_bytes())
+        self.judges_from_bytes = self._state.resident_bytes + room_bytes if is_known else 0
 
     def _measure_all(self) -> None:
         each_resource = self.limits.each_resource
@@ -213,8 +267,16 @@ def growing_keys(state: State, op: Operation) -> Iterator[bytes]:
             yield from growing_keys(state, inner)
     elif type(op) is Put and not op.ignore_value:
         live = state.index.live.get(op.key)
-        if live is None or len(op.value) - live.value_size > GROWTH_BYTES_MAX:
+        if _grows(None if live is None else live.value_size, len(op.value)):
             yield op.key
+
+
+def _grows(was_bytes: int | None, value_bytes: int) -> bool:
+    return was_bytes is None or value_bytes - was_bytes > GROWTH_BYTES_MAX
+
+
+def _held_bytes(key: bytes, value_bytes: int | None) -> int:
+    return 0 if value_bytes is None else put_cost(key, value_bytes)
 
 
 def _is_outdated(state: State, txn: Txn) -> bool:
@@ -229,6 +291,28 @@ def _is_outdated(state: State, txn: Txn) -> bool:
             if live is None or live.mod != operand:
                 return True
     return False
+
+
+def _failure(account: Account, verb: str, room_bytes: int, shared_bytes: int) -> Failure:
+    """Return the error for an account's own limit; if that leaves room, for the shared one."""
+    prefix = _printable(account.prefix)
+    if room_bytes <= 0:
+        rest = (
+            f"{size_text(account.limit_bytes)}: delete objects below it, or raise the limit: "
+            f"trine quota set {_quoted(prefix)} SIZE"
+        )
+    else:
+        rest = (
+            f"{size_text(shared_bytes)}, which is lowered while objects fill {CROWDED_PERCENT}% of "
+            "the quota: delete some (see trine top), or raise --quota-backend-bytes"
+        )
+    return Failure(RESOURCE_EXHAUSTED, f"trine: {prefix} {verb} its limit of {rest}")
+
+
+def _printable(prefix: bytes) -> str:
+    # A resource's prefix begins with what any client may have written.
+    text = prefix.decode(errors="backslashreplace")
+    return text if text.isprintable() else ascii(text)[1:-1]
 
 
 def _quoted(prefix: str) -> str:

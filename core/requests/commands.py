@@ -13,7 +13,7 @@ from core.cluster.pending_change import MembershipQueue
 from core.events.effects import Effect, Reply
 from core.events.inputs import CommandReceived, CommandsReceived, QueryReceived
 from core.model import errors
-from core.model.codec import LONG_ENTRY_KIND
+from core.model.codec import BATCH_KIND, LONG_ENTRY_KIND
 from core.model.errors import Failure
 from core.model.limits import (
     COMMAND_BYTES_MAX,
@@ -22,10 +22,20 @@ from core.model.limits import (
     PACK_BYTES_MAX,
     PROPOSALS_WAITING_MAX,
 )
-from core.model.operations import AlarmKind, AlarmSet, AuthenticatedCommand, Command, Recheck
+from core.model.operations import (
+    AlarmKind,
+    AlarmSet,
+    AuthenticatedCommand,
+    Command,
+    Recheck,
+    WriteBatch,
+    WriteSize,
+    sizes_of,
+)
 from core.model.records import Version
-from core.mvcc.quota import cost_of
+from core.mvcc.quota import cost_of, cost_of_writes
 from core.mvcc.state import State
+from core.quotas.limits import size_text
 from core.requests.admission import Admission, are_harmless, is_harmless
 from core.requests.early_refusals import early_refusal, lacks_space
 from core.requests.node_view import NodeView
@@ -53,6 +63,8 @@ class Commands:
         self._proposals = proposals
         self._reads = reads
         self._membership = membership
+        self._batch_sequence = 0
+        """That of the newest write batch. The next is judged only once this one is applied."""
 
     def on_command(self, given: CommandReceived) -> None:
         """Take one command."""
@@ -119,9 +131,48 @@ class Commands:
     @property
     def may_propose_long(self) -> bool:
         """Whether a command above `PACK_BYTES_MAX` may enter the log: all members accept it."""
+        return self._all_read(LONG_ENTRY_KIND)
+
+    def batch_refusal(self, sizes: Sequence[WriteSize]) -> Failure | None:
+        """Return why write batches with these writes are not admitted now. It changes nothing.
+
+        Writes that do not fit raise no alarm: the cluster may have room for all others.
+        """
+        node, cost_bytes = self._node, cost_of_writes(sizes)
+        alarms = {kind for _, kind in node.state.alarms}
+        if not self._all_read(BATCH_KIND):
+            return errors.BATCH_TOO_EARLY
+        if AlarmKind.CORRUPT in alarms:
+            return errors.CORRUPT
+        if any(len(key) + (size or 0) > node.config.request_bytes_max for key, size in sizes):
+            return errors.REQUEST_TOO_LARGE
+        if cost_bytes and AlarmKind.NOSPACE in alarms:
+            return errors.NO_SPACE
+        if cost_bytes and not node.room.fits(node.state, cost_bytes):
+            return Failure(
+                errors.RESOURCE_EXHAUSTED,
+                f"trine: the quota of {size_text(node.config.quota_bytes)} has no room for "
+                f"{size_text(cost_bytes)} more: write less, or raise --quota-backend-bytes",
+            )
+        return self._quotas.refusal_of_all(sizes)
+
+    def _all_read(self, kind: int) -> bool:
         state = self._node.state
         is_known = bool(state.members) or self._node.config.are_members_fixed
-        return is_known and self._membership.all_read(state, LONG_ENTRY_KIND)
+        return is_known and self._membership.all_read(state, kind)
+
+    def _admit_batch(self, batch: WriteBatch) -> Failure | None:
+        """Return why a batch is refused; else propose the compaction that it needs, if any."""
+        if self._batch_sequence in self._proposals.waiters:
+            return errors.TOO_MANY_REQUESTS
+        node, sizes = self._node, sizes_of(batch.writes)
+        if failure := self.batch_refusal(sizes):
+            return failure
+        cost_bytes = cost_of_writes(sizes)
+        if node.state.resident_bytes + cost_bytes >= node.config.quota_bytes:
+            self._proposals.propose_upkeep(node.room.compaction(node.state, cost_bytes))
+        self._batch_sequence = self._proposals.sequence + 1
+        return None
 
     def _is_limited(self, given: CommandReceived) -> bool:
         """Whether the limit of a prefix refuses a command at this member's state."""
@@ -154,7 +205,10 @@ class Commands:
     def _offer(self, token: object, command: Command) -> None:
         """Propose a command, unless `Admission` postpones or refuses it, or it is too long."""
         proposals, failure = self._proposals, None
-        if not is_harmless(command.command if type(command) is AuthenticatedCommand else command):
+        bare = command.command if type(command) is AuthenticatedCommand else command
+        if type(bare) is WriteBatch:
+            failure = self._admit_batch(bare)
+        elif not is_harmless(bare):
             node = self._node
             if self.admission.postpones_write(token, command, node.now_ms):
                 return

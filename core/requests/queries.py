@@ -8,10 +8,11 @@ from core.cluster.pending_change import MembershipQueue
 from core.events.effects import Effect, Reply
 from core.events.inputs import QueryReceived, ReadLost, ReadReady
 from core.lease.lessor import Lessor
-from core.model.answers import Answer, LeaseKeepAliveAnswer
+from core.model.answers import Answer, Done, LeaseKeepAliveAnswer
 from core.model.errors import LEADER_CHANGED
 from core.model.operations import (
     AuthenticatedQuery,
+    BatchDryRun,
     HashKv,
     LeaseKeepAlive,
     LeaseLeases,
@@ -139,6 +140,8 @@ class Queries:
                 answer = self._keep_alive(asked, query.id)
             case LeaseLeases():
                 answer = self.long_reads.open_leases(state, token, self._lessor)
+            case BatchDryRun():
+                answer = self._commands.batch_refusal(query.sizes) or Done(state.revision)
             case HashKv():
                 mixed = self._membership.knows_first_release
                 answer = self.long_reads.open_hash(state, token, query, may_be_mixed=mixed)

@@ -21,6 +21,7 @@ from core.model.answers import (
     AlarmAnswer,
     Answer,
     AuthStatusAnswer,
+    BatchAnswer,
     CompactAnswer,
     DeleteAnswer,
     Done,
@@ -130,6 +131,8 @@ class Encoder:
                 revision, lease_id, ttl_s
             ):
                 return self.header(revision) + _number(2, lease_id) + _number(3, ttl_s)
+            case BatchAnswer(revision, failed):
+                return self.header(revision) + _bytes(2, b"".join(map(varint, failed)))
             case LeaseTimeToLiveAnswer():
                 return self._time_to_live(answer)
             case LeaseLeasesAnswer(revision, ids):

@@ -258,7 +258,7 @@ def concur(services: Context, method: Method, call: Call, message: bytes) -> Non
 
 
 def bidirectional(services: Context, method: Method, call: Call, message: bytes) -> None:
-    """Never called: Watch and LeaseKeepAlive start in `Services.opened`."""
+    """Never called: such a stream starts in `Services.opened`."""
     raise AssertionError("INV-STREAM-STATE: a bidirectional method has no single request")
 
 

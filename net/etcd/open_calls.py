@@ -5,6 +5,7 @@ from typing import Protocol
 
 from core.events.inputs import Abandoned, WatchClosed
 from core.model.errors import NO_LEADER, STOPPED, Failure
+from net.etcd.batches import BatchCall
 from net.etcd.calls import Call, KeepAliveCall, StreamCall, WatchCall
 from net.etcd.concurrency import Series
 from net.etcd.gate import wants_leader
@@ -27,6 +28,7 @@ class OpenCalls:
         self.watches: dict[WatchCall, None] = {}
         self.keepalives: dict[KeepAliveCall, None] = {}
         self.streams: dict[StreamCall, None] = {}
+        self.batches: dict[BatchCall, None] = {}
         self.series: dict[Call, Series] = {}
         """Calls of Lock and Election."""
         self._intake = intake
@@ -64,7 +66,9 @@ class OpenCalls:
 
     def fail_all(self, failure: Failure) -> None:
         """End every open call with an error."""
-        for call in (*self.watches, *self.keepalives, *self.streams, *self.series):
+        # A complete batch may be in the log: like any write, it waits for its outcome.
+        unsent = [each for each in self.batches if not each.is_complete]
+        for call in (*self.watches, *self.keepalives, *self.streams, *self.series, *unsent):
             self.fail(call, failure)
 
     def stop_endless(self) -> None:

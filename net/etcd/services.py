@@ -25,7 +25,8 @@ from core.model.limits import LEASE_TTL_S_MIN, txn_parts_max
 from core.model.operations import (
     LeaseKeepAlive,
 )
-from net.etcd import handlers
+from net.etcd import batches, handlers
+from net.etcd.batches import BatchCall
 from net.etcd.calls import (
     AnyConnection,
     AnyStream,
@@ -59,6 +60,7 @@ CLIENT_VERSIONS_MAX = 64
 _UNARY, _RANGE, _TXN = Kind.UNARY, Form.RANGE, Form.TXN
 """A global costs less than an attribute of an enum (hot path)."""
 _WATCH = "/etcdserverpb.Watch/Watch"
+_Bidirectional = WatchCall | KeepAliveCall | BatchCall
 
 
 class Services:
@@ -156,7 +158,7 @@ class Services:
             call.fail(unreadable(error))
 
     def opened(self, connection: AnyConnection, stream: AnyStream) -> None:
-        """Start a bidirectional stream: Watch or LeaseKeepAlive."""
+        """Start a bidirectional stream: Watch, WriteBatch or LeaseKeepAlive."""
         method: Method = stream.method
         metrics, now_ms = method.metrics, connection.now_ms
         metrics.started += 1
@@ -169,6 +171,8 @@ class Services:
             self.calls.watches[call] = None
             connection.open(stream)
             self.inputs.append(WatchOpened(call.watch_stream, jitter_ms, wants_leader(stream)))
+        elif method.name == batches.PATH:
+            stream.state = BatchCall(connection, stream, metrics, now_ms, self.calls.batches)
         else:
             keepalives = self.calls.keepalives
             stream.state = renewals = KeepAliveCall(connection, stream, metrics, now_ms, keepalives)
@@ -177,17 +181,19 @@ class Services:
     def message(self, connection: AnyConnection, stream: AnyStream, message: bytes) -> None:
         """Handle one message of a bidirectional stream."""
         call = stream.state
-        assert isinstance(call, WatchCall | KeepAliveCall), "INV-STREAM-STATE"
+        assert isinstance(call, _Bidirectional), "INV-STREAM-STATE"
         call.metrics.received += 1
         if isinstance(call, KeepAliveCall):
             call.asked += 1
+        elif isinstance(call, BatchCall):
+            call.unread.append(message)
         self._take_message(call, message)
 
-    def _take_message(self, call: WatchCall | KeepAliveCall, message: bytes) -> None:
+    def _take_message(self, call: _Bidirectional, message: bytes) -> None:
         if self.boundary.run(call, self._dispatch_message, call, message) is FAILED:
             self.abort(call)
 
-    def _dispatch_message(self, call: WatchCall | KeepAliveCall, message: bytes) -> None:
+    def _dispatch_message(self, call: _Bidirectional, message: bytes) -> None:
         who: Identity | Failure = ANONYMOUS
         if self.users.credentials is not None:
             found = self.users.credentials.identify(call.connection.owner, call.stream.headers)
@@ -200,6 +206,9 @@ class Services:
                 if (given := watch_input(call, message, who)) is not None:
                     self.inputs.append(given)
                 return
+            if isinstance(call, BatchCall):
+                self._take_part(call, who)
+                return
             lease_id = pb.LeaseKeepAliveRequest.FromString(message).ID
         except DecodeError as error:
             self.calls.release(call)
@@ -211,12 +220,30 @@ class Services:
             asked = QueryReceived(call, LeaseKeepAlive(lease_id))
             self.inputs.append(asked if self.users.credentials is None else signed(asked, who))
 
+    def _take_part(self, call: BatchCall, who: Identity | Failure) -> None:
+        """Read the oldest unread message of a write batch, if its user is root."""
+        message, credentials = call.unread.popleft(), self.users.credentials
+        if call.is_complete:
+            return  # An error would tell the client that nothing is written.
+        if credentials is not None and isinstance(who, Identity):
+            who = credentials.refusal(who, is_root=True) or who
+        taken = who if isinstance(who, Failure) else self.gate.refusal or call.take(message, who)
+        if isinstance(taken, Failure):
+            call.fail(taken)
+        elif taken is not None:
+            self.inputs.append(QueryReceived(call, taken))
+        else:
+            call.fail_if_cut_short()
+
     def half_closed(self, connection: AnyConnection, stream: AnyStream) -> None:
         """Handle END_STREAM: pending lease keepalives are still answered, a watch continues."""
         call = stream.state
         if isinstance(call, KeepAliveCall):
             call.ended = True
             call.finish_if_done()
+        elif isinstance(call, BatchCall):
+            call.ended = True
+            call.fail_if_cut_short()
 
     def cancelled(self, connection: AnyConnection, stream: AnyStream) -> None:
         """Handle a request that the client has cancelled, or whose deadline has passed.

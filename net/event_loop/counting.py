@@ -41,6 +41,7 @@ from core.model.operations import (
     Put,
     RoleAssign,
     Txn,
+    WriteBatch,
 )
 from net.observe.metrics import Metrics
 
@@ -49,6 +50,7 @@ _command: Callable[[Proposed], object] = itemgetter(1)
 APPLY_NAMES: Mapping[type, str] = {
     Put: "Put",
     Txn: "Txn",
+    WriteBatch: "WriteBatch",
     DeleteRange: "DeleteRange",
     Compact: "Compaction",
     LeaseGrant: "LeaseGrant",

@@ -23,6 +23,7 @@ from core.model.operations import (
     MemberPublish,
     Put,
     Txn,
+    WriteBatch,
 )
 from core.model.tuples import new
 from net.faultpoint import faultpoint
@@ -34,6 +35,7 @@ AGAIN_MS = 50
 _MAY_WAIT = frozenset(
     (
         Put, DeleteRange, Txn, Compact, LeaseGrant, LeaseRevoke, AlarmSet, MemberPublish,
+        WriteBatch,
         LeaseExpire, AuthenticatedCommand, ManagementChange, Authenticate, *get_args(AuthChange),
     )
 )  # fmt: skip

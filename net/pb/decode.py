@@ -64,7 +64,7 @@ def delete_command(message: pb.DeleteRangeRequest) -> DeleteRange:
 def txn_command(message: pb.TxnRequest) -> Txn:
     """Convert a transaction; an operation without any request becomes None."""
     return Txn(
-        tuple(map(_compare, message.compare)),
+        tuple(map(compare_of, message.compare)),
         tuple(map(_operation, message.success)),
         tuple(map(_operation, message.failure)),
     )
@@ -83,7 +83,8 @@ def has_more_parts(message: pb.TxnRequest, count: int) -> bool:
     return False
 
 
-def _compare(message: pb.Compare) -> Compare:
+def compare_of(message: pb.Compare) -> Compare:
+    """Convert a compare."""
     target: int = message.target
     operand: int | bytes
     # As in etcd, an operand for another target than the requested one counts as unset. Reading an

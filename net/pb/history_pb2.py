@@ -22,23 +22,32 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from net.pb import rpc_pb2 as net_dot_pb_dot_rpc__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14net/pb/history.proto\x12\x07trinepb\"\x0e\n\x0cTimesRequest\"i\n\rTimesResponse\x12\x0e\n\x06now_ms\x18\x01 \x01(\x03\x12\x10\n\x08times_ms\x18\x02 \x03(\x03\x12\x11\n\trevisions\x18\x03 \x03(\x03\x12\x12\n\nbackup_dir\x18\x04 \x01(\x0c\x12\x0f\n\x07lineage\x18\x05 \x01(\x04\"\x9c\x01\n\x0eLogUndoRequest\x12\r\n\x05scope\x18\x01 \x01(\t\x12\x16\n\x0esince_revision\x18\x02 \x01(\x03\x12\x0f\n\x07planned\x18\x03 \x01(\x03\x12\x11\n\thas_ended\x18\x04 \x01(\x08\x12\x10\n\x08restored\x18\x05 \x01(\x03\x12\x16\n\x0e\x66irst_revision\x18\x06 \x01(\x03\x12\x15\n\rlast_revision\x18\x07 \x01(\x03\"\x11\n\x0fLogUndoResponse2\x7f\n\x07History\x12\x36\n\x05Times\x12\x15.trinepb.TimesRequest\x1a\x16.trinepb.TimesResponse\x12<\n\x07LogUndo\x12\x17.trinepb.LogUndoRequest\x1a\x18.trinepb.LogUndoResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14net/pb/history.proto\x12\x07trinepb\x1a\x10net/pb/rpc.proto\"\x0e\n\x0cTimesRequest\"i\n\rTimesResponse\x12\x0e\n\x06now_ms\x18\x01 \x01(\x03\x12\x10\n\x08times_ms\x18\x02 \x03(\x03\x12\x11\n\trevisions\x18\x03 \x03(\x03\x12\x12\n\nbackup_dir\x18\x04 \x01(\x0c\x12\x0f\n\x07lineage\x18\x05 \x01(\x04\"\x9c\x01\n\x0eLogUndoRequest\x12\r\n\x05scope\x18\x01 \x01(\t\x12\x16\n\x0esince_revision\x18\x02 \x01(\x03\x12\x0f\n\x07planned\x18\x03 \x01(\x03\x12\x11\n\thas_ended\x18\x04 \x01(\x08\x12\x10\n\x08restored\x18\x05 \x01(\x03\x12\x16\n\x0e\x66irst_revision\x18\x06 \x01(\x03\x12\x15\n\rlast_revision\x18\x07 \x01(\x03\"\x11\n\x0fLogUndoResponse\"\x8f\x01\n\x11WriteBatchRequest\x12%\n\x06guards\x18\x01 \x03(\x0b\x32\x15.etcdserverpb.Compare\x12\x1e\n\x06writes\x18\x02 \x03(\x0b\x32\x0e.trinepb.Write\x12!\n\x05sizes\x18\x03 \x03(\x0b\x32\x12.trinepb.WriteSize\x12\x10\n\x08has_more\x18\x04 \x01(\x08\"C\n\x05Write\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\x12\r\n\x05lease\x18\x03 \x01(\x03\x12\x0f\n\x07\x64\x65letes\x18\x04 \x01(\x08\">\n\tWriteSize\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x13\n\x0bvalue_bytes\x18\x02 \x01(\r\x12\x0f\n\x07\x64\x65letes\x18\x03 \x01(\x08\"Y\n\x12WriteBatchResponse\x12,\n\x06header\x18\x01 \x01(\x0b\x32\x1c.etcdserverpb.ResponseHeader\x12\x15\n\rfailed_guards\x18\x02 \x03(\r2\xca\x01\n\x07History\x12\x36\n\x05Times\x12\x15.trinepb.TimesRequest\x1a\x16.trinepb.TimesResponse\x12<\n\x07LogUndo\x12\x17.trinepb.LogUndoRequest\x1a\x18.trinepb.LogUndoResponse\x12I\n\nWriteBatch\x12\x1a.trinepb.WriteBatchRequest\x1a\x1b.trinepb.WriteBatchResponse(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'net.pb.history_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_TIMESREQUEST']._serialized_start=33
-  _globals['_TIMESREQUEST']._serialized_end=47
-  _globals['_TIMESRESPONSE']._serialized_start=49
-  _globals['_TIMESRESPONSE']._serialized_end=154
-  _globals['_LOGUNDOREQUEST']._serialized_start=157
-  _globals['_LOGUNDOREQUEST']._serialized_end=313
-  _globals['_LOGUNDORESPONSE']._serialized_start=315
-  _globals['_LOGUNDORESPONSE']._serialized_end=332
-  _globals['_HISTORY']._serialized_start=334
-  _globals['_HISTORY']._serialized_end=461
+  _globals['_TIMESREQUEST']._serialized_start=51
+  _globals['_TIMESREQUEST']._serialized_end=65
+  _globals['_TIMESRESPONSE']._serialized_start=67
+  _globals['_TIMESRESPONSE']._serialized_end=172
+  _globals['_LOGUNDOREQUEST']._serialized_start=175
+  _globals['_LOGUNDOREQUEST']._serialized_end=331
+  _globals['_LOGUNDORESPONSE']._serialized_start=333
+  _globals['_LOGUNDORESPONSE']._serialized_end=350
+  _globals['_WRITEBATCHREQUEST']._serialized_start=353
+  _globals['_WRITEBATCHREQUEST']._serialized_end=496
+  _globals['_WRITE']._serialized_start=498
+  _globals['_WRITE']._serialized_end=565
+  _globals['_WRITESIZE']._serialized_start=567
+  _globals['_WRITESIZE']._serialized_end=629
+  _globals['_WRITEBATCHRESPONSE']._serialized_start=631
+  _globals['_WRITEBATCHRESPONSE']._serialized_end=720
+  _globals['_HISTORY']._serialized_start=723
+  _globals['_HISTORY']._serialized_end=925
 # @@protoc_insertion_point(module_scope)

@@ -135,6 +135,9 @@ RPCS: Final[Mapping[str, Rpc]] = {
     "/trinepb.Doctor/Top": _diagnostic("serve_doctor", Caller.ANYONE),
     "/trinepb.History/Times": _diagnostic("serve_doctor", Caller.ROOT),
     "/trinepb.History/LogUndo": _diagnostic("serve_doctor", Caller.ROOT),
+    "/trinepb.History/WriteBatch": Rpc(
+        "bidirectional", kind=Kind.BIDI, caller=Caller.ROOT, proposes=True
+    ),
     "/trinepb.Quota/ListLimits": _member("serve_doctor", Caller.ROOT),
     "/trinepb.Quota/SetLimit": _member("serve_doctor", Caller.CONFIRMED_ROOT),
     "/trinepb.Quota/RemoveLimit": _member("serve_doctor", Caller.CONFIRMED_ROOT),

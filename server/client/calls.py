@@ -182,6 +182,19 @@ class Connection:
                 answers += [each.result() for each in calls]
         return answers
 
+    def ask_in_parts(
+        self, method: str, parts: Iterable[bytes], decode: Callable[[bytes], _ANSWER]
+    ) -> _ANSWER:
+        """Send one request as a stream of messages, and return its answer."""
+        asked = self._channel.stream_unary(
+            _path_of(method), request_serializer=_as_is, response_deserializer=decode
+        )
+        with _told(self._access, self._endpoint):
+            answer: _ANSWER = asked(
+                iter(parts), timeout=self._access.timeout_s, metadata=self._metadata
+            )
+            return answer
+
     def watch(
         self, request: rpc_pb2.WatchRequest, *, progress_s: float | None = None
     ) -> Iterator[rpc_pb2.WatchResponse]:

@@ -132,6 +132,10 @@ def full_prefixes(node: Node, command: Command) -> set[bytes]:
             is_full = full_count(state, keys).live_bytes >= bytes_of(size, config.quota_bytes)
             if applies and size != UNLIMITED and is_full:
                 found.add(prefix or resource.prefix)
+            if not prefix and size != UNLIMITED and resource.name not in ("", *_VITAL):
+                is_exempt = sizes.get(resource.prefix.decode()) == UNLIMITED
+                if not is_exempt and _is_crowding(node, keys):
+                    found.add(resource.prefix)
     return found
 
 
@@ -139,6 +143,14 @@ def refused_prefix(text: str) -> bytes | None:
     """Return the prefix that an error names; None if it is not the refusal of a limit."""
     prefix, found, _ = text.removeprefix("trine: ").partition(AT_A_LIMIT)
     return prefix.encode() if found else None
+
+
+def _is_crowding(node: Node, keys: Iterable[bytes]) -> bool:
+    """Whether 80 % of the quota are used, and these keys would not fit once more below 90 %."""
+    quota_bytes = node.config.quota_bytes
+    used_bytes = quota_bytes - free_bytes(node)
+    again_bytes = used_bytes + full_count(node.state, keys).live_bytes
+    return used_bytes >= quota_bytes * 8 // 10 and again_bytes >= quota_bytes * 9 // 10
 
 
 def _growing(state: State, op: Operation) -> Iterator[bytes]:

@@ -10,6 +10,7 @@ from typing import Final
 
 from sim.planted.archiving import ARCHIVING
 from sim.planted.audit import AUDIT
+from sim.planted.batching import BATCHING
 from sim.planted.bug import Bug
 from sim.planted.compacting import COMPACTING
 from sim.planted.converging import CONVERGING
@@ -41,7 +42,7 @@ _GROUPS: Final = (
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
-    ARCHIVING, LIMITING, UNDOING,
+    ARCHIVING, BATCHING, LIMITING, UNDOING,
 )  # fmt: skip
 
 _TWICE: Final = (

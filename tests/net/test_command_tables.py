@@ -14,6 +14,7 @@ from core.model.operations import (
     Noop,
     Put,
     Txn,
+    WriteBatch,
 )
 from net.event_loop import proposals
 from net.event_loop.counting import APPLY_NAMES
@@ -36,7 +37,7 @@ def test_a_command_may_be_proposed_again_or_is_checked_by_one_leader() -> None:
 
 
 def test_a_corrupt_cluster_refuses_what_clients_write_and_nothing_else() -> None:
-    written = {Put, DeleteRange, Txn, Compact, LeaseGrant, LeaseRevoke}
+    written = {Put, DeleteRange, Txn, Compact, LeaseGrant, LeaseRevoke, WriteBatch}
     assert COMMANDS - written == machine._BEYOND_ALARMS
 
 

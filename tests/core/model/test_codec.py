@@ -8,6 +8,7 @@ from hypothesis import given, strategies as st
 from core.auth.command_codec import AUTH_KINDS, NEWEST_AUTH_KIND
 from core.management.commands import MANAGEMENT_KIND
 from core.model.codec import (
+    BATCH_KIND,
     LONG_ENTRY_KIND,
     NEWEST_KIND,
     CodecError,
@@ -157,7 +158,8 @@ def test_a_command_of_two_users_is_refused() -> None:
 
 
 def test_members_tell_the_newest_kind_that_there_is() -> None:
-    assert NEWEST_KIND == LONG_ENTRY_KIND > MANAGEMENT_KIND > NEWEST_AUTH_KIND == max(AUTH_KINDS)
+    assert NEWEST_KIND == BATCH_KIND > LONG_ENTRY_KIND
+    assert LONG_ENTRY_KIND > MANAGEMENT_KIND > NEWEST_AUTH_KIND == max(AUTH_KINDS)
 
 
 def test_a_pack_of_a_newer_version_is_refused_by_name() -> None:

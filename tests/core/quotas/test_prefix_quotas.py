@@ -201,3 +201,34 @@ def test_other_keys_have_a_bounded_number_of_rows_and_crowd_out_no_resource() ->
     report = settled(node)
     assert (len(report.resources), report.others.keys) == (accounts.OTHER_PREFIXES_MAX + 1, 100)
     assert report.resources[WIDGETS].keys == 1
+
+
+def flooded(resources, sizes) -> Node:
+    """Return a member with a quota of 200 kB, at which objects were made until all are refused."""
+    node = Node(State(), NodeConfig(1, 7, 200_000, 1 << 20, 1 << 20, 60_000, limits=sizes))
+    for number in range(150):
+        for name in resources:
+            put = Put(b"/registry/%s/shop/%d" % (name, number), bytes(500))
+            if verdict(node, put) is None:
+                apply(node, put)
+    return node
+
+
+@pytest.mark.parametrize("count", [3, 30])
+@pytest.mark.parametrize("own", [(), (("/registry/r0/", "95%"),)])
+def test_resources_that_grow_together_leave_room_for_leases_nodes_and_deletions(count, own):
+    node = flooded([b"r%d" % each for each in range(count)], (("", "40%"), *own))
+    assert 160_000 <= node.state.resident_bytes <= 180_000
+    assert "objects fill 80% of the quota" in verdict(node, Put(b"/registry/r0/shop/x")).text
+    for key in (b"leases/kube-system/a", b"minions/a", b"secrets/shop/small", b"r0/shop/0"):
+        assert verdict(node, Put(b"/registry/" + key, bytes(1_000))) is None
+    apply(node, DeleteRange(b"/registry/r1", b"/registry/r2"), Put(b"next"))
+    assert verdict(node, Put(b"/registry/r0/shop/x")) is None
+
+
+@pytest.mark.parametrize(
+    "sizes", [(), (("", "unlimited"),), (("", "40%"), ("/registry/jobs/", "unlimited"))]
+)
+def test_a_resource_without_a_limit_is_not_refused_near_the_quota(sizes):
+    node = flooded([b"jobs"], sizes)
+    assert (node.state.index.key_count, node.state.resident_bytes > 170_000) == (150, True)

@@ -27,13 +27,15 @@ from core.events.inputs import (
 )
 from core.management.commands import MANAGEMENT_KIND
 from core.model import errors, limits
-from core.model.answers import TxnAnswer
+from core.model.answers import BatchAnswer, Done, TxnAnswer
 from core.model.codec import LONG_ENTRY_KIND, ProposalId, Proposed, encode
 from core.model.members import Member
 from core.model.operations import (
     AlarmSet,
     AuthenticatedCommand,
+    BatchDryRun,
     Command,
+    Compact,
     Compare,
     DeleteRange,
     MemberAdd,
@@ -41,9 +43,12 @@ from core.model.operations import (
     Operation,
     Put,
     Range,
+    Recheck,
     SortOrder,
     SortTarget,
     Txn,
+    WriteBatch,
+    sizes_of,
 )
 from core.mvcc import weight
 from core.mvcc.state import State, put_member
@@ -343,3 +348,65 @@ def test_an_admitted_command_is_checked_again_in_log_order(users: World) -> None
     assert users.offer(users.signed("ann", Put(b"k"))) == PROPOSED
     users.others(users.signed("root", UserRevokeRole("ann", "r")))
     assert users.commit() == errors.AUTH_OLD_REVISION
+
+
+# Write batches.
+
+ALONE = attrs.evolve(CONFIG, are_members_fixed=True, quota_bytes=100_000, request_bytes_max=20_000)
+
+
+def pods(count: int, size: int = 1_000) -> tuple[Put, ...]:
+    return tuple(Put(b"/registry/pods/a/%d" % number, bytes(size)) for number in range(count))
+
+
+def asked(world: World, query) -> object:
+    world.node.step(QueryReceived("client", query))
+    return world.confirm()
+
+
+@pytest.mark.parametrize(
+    ("before", "sizes", "writes", "words"),
+    [
+        ((), {}, pods(70), "has no room for"),
+        ((), {}, pods(1, 20_000), "request is too large"),
+        ((AlarmSet(1, 1, True),), {}, pods(1), "database space exceeded"),
+        ((AlarmSet(1, 2, True),), {}, pods(1), "corrupt cluster"),
+        ((), {"": "4KiB"}, pods(4), "/registry/pods/ would pass its limit of 4 KiB"),
+        ((), {"/registry/": "4KiB"}, pods(4), "/registry/ would pass its limit of 4 KiB"),
+        ((Put(b"k", bytes(70_000)),), {"": "40%"}, pods(12), "objects fill 80% of the quota"),
+    ],
+)
+def test_a_batch_and_its_dry_run_are_refused_alike_without_an_alarm(before, sizes, writes, words):
+    world = World(*before, config=attrs.evolve(ALONE, limits=tuple(sizes.items())))
+    refusal = asked(world, BatchDryRun(sizes_of(writes)))
+    assert words in refusal.text
+    assert (asked(world, Recheck(WriteBatch((), writes))), world.proposals) == (refusal, [])
+
+
+def test_the_deletions_of_a_batch_make_room_for_its_later_puts() -> None:
+    *old, new = pods(4)
+    world = World(*old, config=attrs.evolve(ALONE, limits=(("", "4KiB"),)))
+    writes = old[1], DeleteRange(old[0].key), new
+    assert (asked(world, BatchDryRun(sizes_of(writes))), world.proposals) == (Done(4), [])
+    assert asked(world, Recheck(WriteBatch((), writes))) == PROPOSED
+    assert world.commit() == BatchAnswer(7)
+
+
+def test_a_batch_follows_the_compaction_that_it_needs_and_the_next_is_refused_meanwhile() -> None:
+    world = World(*pods(1, 10_000) * 6, config=attrs.evolve(ALONE, compacts_for_room=True))
+    batch = Recheck(WriteBatch((), pods(40)))
+    assert [asked(world, batch), asked(world, batch)] == [PROPOSED, errors.TOO_MANY_REQUESTS]
+    assert [type(each.command) for each in world.proposals] == [Compact, WriteBatch]
+    assert (world.commit(), world.proposals) == (BatchAnswer(47), [])
+
+
+def test_a_batch_is_not_written_if_its_user_has_ceased_to_be_root() -> None:
+    users = [
+        each
+        for name in ("root", "ann")
+        for each in (UserAdd(name, b""), UserGrantRole(name, "root"))
+    ]
+    world = World(*users, AuthEnable(), config=ALONE)
+    assert asked(world, Recheck(world.signed("ann", WriteBatch((), pods(2))))) == PROPOSED
+    world.others(world.signed("root", UserRevokeRole("ann", "root")))
+    assert (world.commit(), world.node.state.revision) == (errors.PERMISSION_REFUSED, 1)
