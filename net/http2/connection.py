@@ -320,6 +320,7 @@ class Connection(Generic[M]):
 
     def _ask_for_no_table(self) -> None:
         """Ask the client not to use the HPACK dynamic table. Called at the first gRPC request."""
+        self._handshake_due_ms = 0  # etcd demands no acknowledgement of a client that makes calls.
         no_table = Setting.HEADER_TABLE_SIZE.to_bytes(2, "big") + (0).to_bytes(4, "big")
         self._control.set(no_table, self._requests.settings_acknowledged)
 

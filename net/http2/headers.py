@@ -1,10 +1,10 @@
 """Decodes HPACK header blocks, at first with the default dynamic table, then without one.
 
 The default table has 4,096 bytes. At a connection's first gRPC request the server's SETTINGS ask
-for a table of 0 bytes, because blocks that do not use it are decoded faster. If the client has
-used the table, its first block after the acknowledgement must begin with a size update (RFC 9113
-section 4.3.1); clients that never use the table send none. A header list above the limit is
-decoded to the end, because the table must stay in step, but its fields are dropped.
+for a table of 0 bytes, because blocks that do not use it are decoded faster. The table shrinks only
+when the client sends a size update. RFC 9113 section 4.3.1 demands one, but HAProxy and nginx send
+none and go on inserting, and etcd lets them. A header list above the limit is decoded to the end,
+because the table must stay in step, but its fields are dropped.
 """
 
 from __future__ import annotations
@@ -74,7 +74,6 @@ class HeaderDecoder:
         "_size",
         "_size_limit",
         "_size_max",
-        "_update_due",
         "list_bytes",
         "pure",
         "timeout_at",
@@ -85,17 +84,14 @@ class HeaderDecoder:
         self._size = 0
         self._size_max = HEADER_TABLE_BYTES
         self._size_limit = HEADER_TABLE_BYTES
-        self._update_due = False
         self._list_bytes_max = list_bytes_max
         self.pure = False
         self.timeout_at = -1
         self.list_bytes = 0
 
     def settings_acknowledged(self) -> None:
-        """Enforce the requested table size of 0 from now on."""
+        """Refuse size updates above the requested 0 from now on."""
         self._size_limit = 0
-        self._size_max = 0
-        self._update_due = self._size > 0
 
     def decode(self, block: bytes) -> list[Field]:
         """Return the fields of a block; some are missing if `list_bytes` is above the limit.
@@ -147,11 +143,8 @@ class HeaderDecoder:
             if size > self._size_limit:
                 raise ConnectionFault(Fault.HPACK_TABLE_SIZE)
             self.pure = False
-            self._update_due = False
             self._size_max = size
             self._evict()
-        if self._update_due and block:
-            raise ConnectionFault(Fault.HPACK_SIZE_UPDATE_MISSING)
         return at
 
     def _entry(self, index: int) -> Field:

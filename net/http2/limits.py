@@ -50,7 +50,7 @@ HEADER_LIST_BOMB_FACTOR: Final = 2
 """A header list this many times the limit ends the connection, not only its request."""
 
 HEADER_TABLE_BYTES: Final = 4_096
-"""The HPACK table that a client may use until it has acknowledged a size of 0."""
+"""The HPACK table that a client may use until it announces a smaller one."""
 
 HEADER_MEMO_BYTES_MAX: Final = 65_536
 """Encoded size of the header blocks cached for one connection."""

@@ -77,10 +77,8 @@ class RequestReader(Generic[M]):
         """Offset of `grpc-timeout` in the last block, and most likely in the next one."""
 
     def settings_acknowledged(self) -> None:
-        """Enforce the requested header table size from the client's next block on."""
+        """Hold the client's further table size updates to the requested size."""
         self._decoder.settings_acknowledged()
-        self._memo.clear()
-        self._memo_bytes = 0
 
     def request(self, block: bytes) -> tuple[Asked[M], int]:
         """Return the request in a block, and its timeout in milliseconds or `NO_TIMEOUT`.

@@ -91,6 +91,7 @@ class Fault(Enum):
     HPACK_HUFFMAN = ErrorCode.COMPRESSION_ERROR, "bad Huffman coding"
     HPACK_TABLE_SIZE = ErrorCode.COMPRESSION_ERROR, "header table larger than allowed"
     HPACK_SIZE_UPDATE_LATE = ErrorCode.COMPRESSION_ERROR, "table size update inside a header block"
+    # Only earlier releases end a connection for this.
     HPACK_SIZE_UPDATE_MISSING = ErrorCode.COMPRESSION_ERROR, "table size update is missing"
     PUSH_PROMISE = ErrorCode.PROTOCOL_ERROR, "PUSH_PROMISE from a client"
     SETTINGS_ACK_UNEXPECTED = ErrorCode.PROTOCOL_ERROR, "SETTINGS ack without SETTINGS"
@@ -116,6 +117,12 @@ class Fault(Enum):
     def text(self) -> str:
         """The debug text of the GOAWAY frame."""
         return self.value[1]
+
+
+PROTOCOL_ERRORS: Final = frozenset(
+    each.text for each in Fault if each.code not in (ErrorCode.NO_ERROR, ErrorCode.SETTINGS_TIMEOUT)
+)
+"""The texts of all faults but those of a client that has only fallen silent."""
 
 
 class ConnectionFault(Exception):

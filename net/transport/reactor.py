@@ -26,6 +26,7 @@ from typing import Final
 import attrs
 import trio
 
+from net.http2.wire import PROTOCOL_ERRORS
 from net.observe.telemetry import DEBUG, Logger
 from net.transport.application import Application as Application, Codec as Codec
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance, vital
@@ -45,6 +46,7 @@ TURN_BYTES_MAX: Final = 4 << 20
 """Limit of bytes received from all connections together per turn."""
 OUTPUT_BYTES_MAX: Final = 1 << 20
 
+PROTOCOL_LOG_MS: Final = 10_000
 SNIFF_MS_MAX: Final = 10_000
 """How long a connection may take to show which protocol it speaks."""
 LINGER_MS_MAX: Final = 1_000
@@ -605,8 +607,16 @@ class Reactor:
         connection.link.close()
 
     def _log_close(self, connection: Connection, reason: str) -> None:
+        peer = connection.link.peer
+        if reason in PROTOCOL_ERRORS:
+            self._log.warn_every(
+                PROTOCOL_LOG_MS,
+                "closed a connection for an HTTP/2 protocol error",
+                remote_addr=peer.address,
+                listener=peer.url,
+                reason=reason,
+            )
         if self._log.enabled(DEBUG):
-            peer = connection.link.peer
             self._log.debug(
                 "closed connection", remote_addr=peer.address, listener=peer.url, reason=reason
             )

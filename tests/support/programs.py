@@ -63,6 +63,8 @@ KUBE_CONTROLLER_MANAGER = Program(
 )
 KUBECTL = Program("kubectl", "kubernetes-{kubernetes}", ("TRINE_KUBECTL",))
 PROMTOOL = Program("promtool", "promtool-debian", ("TRINE_PROMTOOL",))
+HAPROXY = Program("haproxy", "balancers-debian", ("TRINE_HAPROXY",))
+NGINX = Program("nginx", "balancers-debian", ("TRINE_NGINX",))
 
 
 def cache() -> Path:

@@ -170,13 +170,6 @@ STORIES: list[tuple[Fault, Story]] = [
     (Fault.HPACK_TABLE_SIZE, says(headers(3, b"\x3f\xe2\x1f" + block()))),
     (Fault.HPACK_TABLE_SIZE, begins(HANDSHAKE + headers(1, b"\x3f\xe2\x1f" + block()))),
     (Fault.HPACK_SIZE_UPDATE_LATE, says(headers(3, block() + b"\x20"))),
-    (
-        Fault.HPACK_SIZE_UPDATE_MISSING,
-        begins(
-            HANDSHAKE + headers(1, block() + literal(b"a", b"b", first=64)),
-            SETTINGS_ACK * 2 + headers(3),
-        ),
-    ),
     (Fault.PUSH_PROMISE, says(frame(PUSH_PROMISE, 4, 3, b"\0\0\0\x02"))),
     (Fault.SETTINGS_ACK_UNEXPECTED, says(SETTINGS_ACK)),
     (Fault.ENABLE_PUSH_VALUE, says(settings((2, 2)))),
@@ -194,7 +187,22 @@ STORIES: list[tuple[Fault, Story]] = [
 
 def test_every_fault_has_a_story() -> None:
     of_budgets = {Fault.RESET_FLOOD, Fault.SETTINGS_FLOOD, Fault.BUSY_WORK_FLOOD}
-    assert {fault for fault, _ in STORIES} == set(Fault) - of_budgets  # tests/released has those.
+    unused = {*of_budgets, Fault.HPACK_SIZE_UPDATE_MISSING}  # tests/released has the budgets.
+    assert {fault for fault, _ in STORIES} == set(Fault) - unused
+
+
+def test_a_client_that_sends_no_size_update_keeps_its_table() -> None:
+    peer = begins(
+        HANDSHAKE + headers(1, block(WATCH) + literal(b"a", b"b", first=64)),
+        SETTINGS_ACK * 2 + headers(3, block(WATCH) + literal(b"c", b"d", first=64)),
+        headers(5, block(WATCH) + b"\xbe\xbf"),
+    )()
+    assert peer.connection.streams[5].headers.items() >= {(b"a", b"b"), (b"c", b"d")}
+
+
+def test_a_client_that_makes_calls_need_not_acknowledge_settings() -> None:
+    peer = waits(60_000, HANDSHAKE + headers(1, block(WATCH)), greeted=False)()
+    assert (peer.connection.closing, peer.calls) == (False, [("opened", 1, b"")])
 
 
 @pytest.mark.parametrize(("fault", "story"), STORIES, ids=lambda x: getattr(x, "name", ""))
