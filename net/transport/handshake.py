@@ -6,7 +6,7 @@ is closed at its deadline. An RSA-4096 signature takes 4 ms: three apiservers th
 sockets each would otherwise delay heartbeats until an election.
 
 The first byte shows whether a client speaks TLS. An HTTP/1 client gets the answer of Go's
-net/http.
+net/http, unless the listener serves clients without TLS too.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class Handshakes:
         """Handshakes under way, by file descriptor."""
         self.members_pending = 0
         """How many of them are on listeners for members."""
-        self.done: deque[tuple[ssl.SSLSocket, PeerInfo]] = deque()
+        self.done: deque[tuple[socket.socket, PeerInfo]] = deque()
 
     def __len__(self) -> int:
         return len(self.pending)
@@ -144,7 +144,7 @@ class Handshakes:
         )
 
     def _wrap(self, shake: _Handshake) -> bool:
-        """Wrap the plain socket for TLS if its first byte is TLS; otherwise drop it."""
+        """Wrap the socket for TLS if its first byte is TLS; otherwise pass it on or drop it."""
         listener = shake.listener
         assert listener.tls is not None
         try:
@@ -154,6 +154,11 @@ class Handshakes:
                 return False
             shake.has_sent = True
             if first[0] != _TLS_HANDSHAKE_RECORD:
+                if listener.plain_url is not None:
+                    self._forget(shake)
+                    peer = PeerInfo(shake.address, listener.role, str(listener.plain_url))
+                    self.done.append((shake.sock, peer))
+                    return False
                 if first in _HTTP_METHODS:
                     # Read the request first: closing with unread bytes sends a reset, which
                     # discards the answer.

@@ -15,6 +15,7 @@ import os
 import re
 import socket
 import stat
+from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
@@ -86,6 +87,8 @@ class Listener:
     tls: ServerTls | None = None
     file: tuple[int, int] | None = None
     """Device and inode of the socket file, if there is one."""
+    plain_url: ListenUrl | None = None
+    """If a listener with TLS also serves clients without it: their URL."""
 
     def close(self) -> None:
         """Stop listening; remove the socket file if it is still the one that was bound here."""
@@ -135,6 +138,12 @@ def parse_listen_url(text: str) -> ListenUrl:
     if host not in ("", "localhost") and not is_address(host):
         raise ListenError(f"expected IP in URL for binding ({text})")
     return ListenUrl(scheme, host=host, port=int(found["port"]))
+
+
+def shared_ports(urls: Sequence[ListenUrl]) -> dict[ListenUrl, ListenUrl]:
+    """Return each https URL whose address is also given as http, with that URL."""
+    secure = (url for url in urls if url.scheme == "https" and url.port)
+    return {url: plain for url in secure if (plain := attrs.evolve(url, scheme="http")) in urls}
 
 
 def is_address(host: str) -> bool:

@@ -396,14 +396,18 @@ class EpollSockets:
         elif handle == self._wake_handle:
             os.eventfd_read(handle)
             self._handshakes.deliver()
-            while self._handshakes.done:
-                sock, peer = self._handshakes.done.popleft()
-                link = TlsLink(self, sock, peer)
-                self._epoll.unregister(link.handle)
-                self._meet(link)
-                self._new.append(link)
         elif handle in self._handshakes:
             self._handshakes.ready(handle)
+        while self._handshakes.done:
+            sock, peer = self._handshakes.done.popleft()
+            link = (
+                TlsLink(self, sock, peer)
+                if isinstance(sock, ssl.SSLSocket)
+                else PlainLink(self, sock, peer)
+            )
+            self._epoll.unregister(link.handle)
+            self._meet(link)
+            self._new.append(link)
         return False
 
     def _accept_from(self, listener: Listener) -> None:

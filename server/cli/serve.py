@@ -52,6 +52,7 @@ class GoCommand(click.Command):
             ctx.exit(0)
         if any(arg in _VERSION_FLAGS for arg in args):
             click.echo(f"trine {TRINE_BUILD} (etcd API {ETCD_VERSION})")
+            click.echo(f"etcd Version: {ETCD_VERSION}")  # Scripts for etcd read this line.
             ctx.exit(0)
         # No setting of a member: it has no variable, and no key in a configuration file.
         ctx.params["is_dry"] = any(arg in DRY_FLAGS for arg in args)

@@ -56,6 +56,11 @@ def read_arguments(args: Sequence[str], flags: Mapping[str, Flag]) -> dict[str, 
             stray = rest[0] if arg == "--" and rest else arg
             if arg == "--" and not rest:
                 break
+            if stray in ("grpc-proxy", "gateway"):
+                raise ArgumentError(
+                    f"Trine has no {stray}: keep etcd's program for it, and give it the members "
+                    "as --endpoints."
+                )
             if stray.startswith(_JOIN_TOKEN):
                 # It is a secret, and this message goes to the log.
                 raise ArgumentError("a join token needs its flag: write it as --join=TOKEN.")

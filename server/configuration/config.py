@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os.path
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 import attrs
@@ -17,7 +17,7 @@ import attrs
 from core.model import limits
 from net.observe import duration
 from net.observe.excerpts import excerpt
-from net.transport.listen import ListenUrl
+from net.transport.listen import ListenUrl, shared_ports
 from net.transport.tls import TlsOptions
 from server.configuration import control_socket
 from server.configuration.access import Access
@@ -191,7 +191,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
     listen_http = _listeners(read, "listen-client-http-urls")
     listen_metrics, metrics_extensive = _metrics(read)
     everywhere = (*listen_client, *listen_http, *listen_metrics)
-    _check_distinct(read, everywhere)
+    _check_distinct(read, everywhere, shared_ports(listen_client).values())
     clustering, peer_notices = peering(read, name)
     config = Config(
         name=name,
@@ -346,9 +346,14 @@ def _metrics(read: Reader) -> tuple[tuple[ListenUrl, ...], bool]:
     return endpoints, level == "extensive"
 
 
-def _check_distinct(read: Reader, endpoints: Sequence[ListenUrl]) -> None:
+def _check_distinct(
+    read: Reader, endpoints: Sequence[ListenUrl], sharing: Iterable[ListenUrl]
+) -> None:
+    bound = list(endpoints)
+    for endpoint in sharing:
+        bound.remove(endpoint)
     seen: set[tuple[str, int, str]] = set()
-    for endpoint in endpoints:
+    for endpoint in bound:
         place = (endpoint.host, endpoint.port, endpoint.path)
         if place in seen and (endpoint.port or endpoint.path):
             read.fault(f"{endpoint} is configured twice: give each port to one flag only.")

@@ -10,9 +10,12 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
+from threading import Thread
 from typing import Final
 
 import attrs
@@ -33,6 +36,7 @@ _STREAMS: Final = {"default": 2, "stderr": 2, "stdout": 1, "systemd/journal": 2}
 _ROTATION_KEYS: Final = ("maxsize", "maxage", "maxbackups", "localtime", "compress")
 _APPEND: Final = os.O_WRONLY | os.O_CREAT | os.O_APPEND
 _MEGABYTE: Final = 1 << 20
+_STAMP: Final = r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}"
 _DAY_S: Final = 86_400
 
 
@@ -44,6 +48,7 @@ class Rotation:
     age_days_max: int
     backups_max: int
     is_local_time: bool
+    is_compressed: bool = False
 
 
 @attrs.frozen
@@ -92,15 +97,12 @@ def _read_rotation(read: Reader) -> Rotation | None:
     size_mb, age_days_max, backups_max = (n if type(n) is int and n >= 0 else -1 for n in numbers)
     if -1 in (size_mb, age_days_max, backups_max):
         read.wrong("log-rotation-config-json", f"sizes and ages are whole numbers; {advice}")
-    if fields.get("compress", False):
-        read.wrong(
-            "log-rotation-config-json", "compressing old files is not supported: remove compress"
-        )
     return Rotation(
         size_bytes=(size_mb or 100) * _MEGABYTE,
         age_days_max=age_days_max,
         backups_max=backups_max,
         is_local_time=bool(fields.get("localtime", False)),
+        is_compressed=bool(fields.get("compress", False)),
     )
 
 
@@ -150,6 +152,7 @@ class LogFile:
     clock_s: Callable[[], float]
     _descriptor: int = attrs.field(init=False)
     _size_bytes: int = attrs.field(init=False)
+    _compressor: Thread | None = attrs.field(init=False, default=None)
 
     def __attrs_post_init__(self) -> None:
         self._open()
@@ -177,7 +180,9 @@ class LogFile:
             os.close(new)
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the file, once the old ones are compressed."""
+        if self._compressor is not None:
+            self._compressor.join()
         os.close(self._descriptor)
 
     def _open(self) -> None:
@@ -194,21 +199,66 @@ class LogFile:
         old = self._descriptor
         self._open()
         os.close(old)
-        self._prune(rotation, now_s)
+        if not rotation.is_compressed:
+            self._prune(rotation, now_s)
+            return
+        arguments = (self._compressor, rotation, now_s)
+        thread = Thread(target=self._compress_old, args=arguments, name="trine-logs", daemon=True)
+        try:
+            thread.start()
+        except RuntimeError as error:
+            raise OSError(str(error)) from error
+        self._compressor = thread
+
+    def _compress_old(self, earlier: Thread | None, rotation: Rotation, now_s: float) -> None:
+        if earlier is not None:
+            earlier.join()
+        try:
+            self._prune(rotation, now_s)
+            for path in self._old_files():
+                if not path.endswith(".gz"):
+                    _compress(path)
+        except OSError as error:
+            early_log().warn(
+                "an old log file stays as it is until the next rotation", error=str(error)
+            )
+
+    def _old_files(self) -> list[str]:
+        """Return the files that rotation has made, and no other file with a similar name."""
+        directory, base = os.path.split(self.path)
+        stem, suffix = map(re.escape, os.path.splitext(base))
+        is_old = re.compile(rf"{stem}-{_STAMP}{suffix}(\.gz)?").fullmatch
+        names = filter(is_old, os.listdir(directory or "."))
+        return [os.path.join(directory, name) for name in names]
 
     def _prune(self, rotation: Rotation, now_s: float) -> None:
-        directory, base = os.path.split(self.path)
-        stem, suffix = os.path.splitext(base)
-        old = sorted(
-            (entry.stat().st_mtime, entry.path)
-            for entry in os.scandir(directory or ".")
-            if entry.name.startswith(f"{stem}-") and entry.name.endswith(suffix)
-        )
+        old = sorted((os.stat(path).st_mtime, path) for path in self._old_files())
         surplus = len(old) - rotation.backups_max if rotation.backups_max else 0
         for position, (changed_s, path) in enumerate(old):
             is_aged = rotation.age_days_max and changed_s < now_s - rotation.age_days_max * _DAY_S
             if position < surplus or is_aged:
                 os.unlink(path)
+
+
+def _compress(path: str) -> None:
+    """Replace a file by PATH.gz of the same age. It stays until that is whole. Raises OSError."""
+    import gzip  # Most members never need it.
+
+    unfinished, status = f"{path}.gz.part", os.stat(path)
+    try:
+        with open(path, "rb") as plain, open(unfinished, "wb") as file:
+            os.fchmod(file.fileno(), status.st_mode)
+            with gzip.GzipFile(path, "wb", compresslevel=3, fileobj=file) as packed:
+                while piece := plain.read(_MEGABYTE):
+                    packed.write(piece)
+            file.flush()
+            os.fsync(file.fileno())
+        os.utime(unfinished, ns=(status.st_atime_ns, status.st_mtime_ns))
+        os.rename(unfinished, f"{path}.gz")
+    finally:
+        with suppress(FileNotFoundError):
+            os.unlink(unfinished)
+    os.unlink(path)
 
 
 def open_outputs(settings: LogSettings) -> Outputs:

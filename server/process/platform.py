@@ -15,6 +15,7 @@ from secrets import randbits
 from typing import Protocol, TypeVar
 from wsgiref.handlers import format_date_time
 
+import attrs
 import trio
 from attrs import evolve, field, frozen
 
@@ -29,7 +30,15 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT, Logger
 from net.transport.application import Codec
 from net.transport.boundary import NO_BOUNDARY, Boundary
-from net.transport.listen import Listener, ListenError, ListenUrl, PeerInfo, Role, listen
+from net.transport.listen import (
+    Listener,
+    ListenError,
+    ListenUrl,
+    PeerInfo,
+    Role,
+    listen,
+    shared_ports,
+)
 from net.transport.reactor import Reactor
 from net.transport.sockets import EpollSockets, Sockets
 from net.transport.syncer import HelperJobs, password_thread, threads
@@ -198,7 +207,8 @@ class OsPlatform:
         self._client_tls = [at.tls for at in listeners if at.tls and at.role is not Role.PEER]
         self._peer_tls = [at.tls for at in listeners if at.tls and at.role is Role.PEER]
         wanted = (*config.listen_client, *config.listen_http, *config.listen_metrics)
-        bound = [str(each.url) for each in listeners if each.role is not Role.PEER]
+        served = (each for each in listeners if each.role is not Role.PEER)
+        bound = [str(url) for each in served for url in (each.url, each.plain_url) if url]
         self._urls = bound[len(bound) - len(wanted) :]  # The control socket, if any, is first.
         self._socket_files = [each.url.path for each in listeners if each.url.path]
         self._manager.client_urls = self._urls[: len(config.listen_client)]
@@ -341,7 +351,8 @@ class OsPlatform:
 
 def _listeners(config: Config, log: Logger) -> Sequence[Listener]:
     client_role = Role.GRPC if config.listen_http else Role.CLIENT
-    wanted = [(url, client_role) for url in config.listen_client]
+    shared = shared_ports(config.listen_client)
+    wanted = [(url, client_role) for url in config.listen_client if url not in shared.values()]
     wanted += [(url, Role.CLIENT_HTTP) for url in config.listen_http]
     wanted += [(url, Role.HTTP) for url in config.listen_metrics]
     if has_peers(config):
@@ -353,7 +364,9 @@ def _listeners(config: Config, log: Logger) -> Sequence[Listener]:
         for url, role in wanted:
             tls = _tls(config, url, role, log)
             reuses, has_six = config.socket_reuse_port, url.port in six_ports
-            listeners.append(listen(url, role, tls=tls, reuse_port=reuses, leaves_ipv6=has_six))
+            bound = listen(url, role, tls=tls, reuse_port=reuses, leaves_ipv6=has_six)
+            plain_url = shared.get(url) if role is client_role else None
+            listeners.append(attrs.evolve(bound, plain_url=plain_url))
     except (ListenError, TlsConfigError):
         for listener in listeners:
             listener.close()

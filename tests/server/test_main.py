@@ -47,9 +47,17 @@ def test_the_version_is_the_distributions() -> None:
     assert read_attr(source, root_dir=ROOT) == TRINE_VERSION
 
 
-@pytest.mark.parametrize("args", [("--version",), ("serve", "--version"), ("serve", "-version")])
-def test_the_version_is_shown(args: tuple[str, ...]) -> None:
-    assert trine(*args) == Told(0, f"trine {TRINE_BUILD} (etcd API 3.7.0)\n", "")
+@pytest.mark.parametrize("flag", ["--version", "-version"])
+def test_the_version_is_shown_and_serve_adds_the_line_of_etcd(flag: str) -> None:
+    own = f"trine {TRINE_BUILD} (etcd API 3.7.0)\n"
+    assert trine("--version") == Told(0, own, "")
+    assert trine("serve", flag) == Told(0, f"{own}etcd Version: 3.7.0\n", "")
+
+
+@pytest.mark.parametrize("command", ["grpc-proxy", "gateway"])
+def test_the_proxies_of_etcd_are_left_to_its_program(command: str) -> None:
+    told = trine("serve", command, "start")
+    assert (told.code, f"Trine has no {command}: keep etcd's program" in told.err) == (2, True)
 
 
 def test_version_shows_the_api_as_well() -> None:

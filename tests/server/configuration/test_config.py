@@ -308,6 +308,8 @@ def test_a_flag_that_may_not_be_ignored_is_refused(name: str) -> None:
          "give one of them."),
         (("--listen-client-urls=http://:1", "--listen-metrics-urls=http://:1"),
          "http://:1 is configured twice: give each port to one flag only."),
+        (("--listen-client-urls=https://:1", "--listen-metrics-urls=http://:1", "--cert-file=c",
+          "--key-file=k"), "http://:1 is configured twice: give each port to one flag only."),
         (("--listen-client-urls=https://:1",),
          "an https or unixs URL needs a certificate: give --cert-file and --key-file, or an http "
          "URL."),

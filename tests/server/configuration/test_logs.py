@@ -1,5 +1,6 @@
 """The outputs to which log lines are written."""
 
+import gzip
 import os
 import re
 from collections.abc import Callable
@@ -109,6 +110,29 @@ def test_old_files_go_when_they_are_too_old(tmp_path: Path) -> None:
     os.utime(aged, (clock.now_s - 8 * 86_400, clock.now_s - 8 * 86_400))
     written(path, clock, rotation(size=5, age_days=7), "aaaa\n", "bbbb\n")
     assert not aged.exists()
+
+
+def test_old_files_are_compressed_and_counted_and_other_files_stay(tmp_path: Path) -> None:
+    path, other, clock = tmp_path / "t.log", tmp_path / "t-audit.log", Hand()
+    other.write_text("another program's")
+    file = LogFile(str(path), attrs.evolve(rotation(size=5, backups=2), is_compressed=True), clock)
+    for number in range(5):
+        clock.now_s += 1
+        assert file.write(b"%daaa\n" % number)
+    file.close()
+    *old, kept, current = sorted(tmp_path.iterdir())
+    assert (kept, current) == (other, path)
+    assert [gzip.decompress(each.read_bytes()) for each in old] == [b"2aaa\n", b"3aaa\n"]
+    assert {(each.suffix, each.stat().st_mode & 0o777) for each in old} == {(".gz", 0o600)}
+
+
+def test_a_file_that_cannot_be_compressed_stays(tmp_path: Path, capsys) -> None:
+    old = tmp_path / "t-2026-11-21T12-00-00.000.log"
+    Path(f"{old}.gz.part").mkdir()
+    policy = attrs.evolve(rotation(size=5), is_compressed=True)
+    written(tmp_path / "t.log", Hand(), policy, "aaaa\n", "bbbb\n")
+    assert old.read_text() == "aaaa\n"
+    assert "an old log file stays" in capsys.readouterr().err
 
 
 def test_a_rotation_that_fails_loses_no_line(tmp_path: Path) -> None:
