@@ -27,6 +27,7 @@ from server.archive.status import Status, status_in
 from server.archive.timeline import Cut, Timeline
 from server.archive.worker import Worker
 from server.archive.writer import Writer
+from server.configuration.backups import Retention
 from server.destinations.claim import Claim
 from server.management.tables import ManagementError, Tables
 
@@ -48,7 +49,9 @@ class Archiver:
         tables: Tables,
         metrics: Metrics,
         log: Logger,
+        retention: Retention | None = None,
     ) -> None:
+        self._retention = retention
         self._interval_ms = interval_ms
         self._worker = worker
         self._driver = driver
@@ -123,7 +126,9 @@ class Archiver:
 
     async def _write(self) -> None:
         """Write until the claim is lost, or the writer gives up."""
-        writer = Writer(self._interval_ms, self, self._worker, self._metrics, self._log)
+        writer = Writer(
+            self._interval_ms, self, self._worker, self._metrics, self._log, self._retention
+        )
         self._writer = writer
         async with trio.open_nursery() as nursery:
             for task in (self._claim.keep, writer.run):

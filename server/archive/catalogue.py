@@ -17,7 +17,8 @@ from typing import Final
 from attrs import frozen
 
 from server.archive.timeline import TIMELINE, Header, Position, Timeline, parse_timeline
-from server.destinations.catalogue import BackupFile, backups_among, parse_name
+from server.configuration.backups import Retention
+from server.destinations.catalogue import KEPT_MIN, BackupFile, backups_among, parse_name
 from server.destinations.destination import UNFINISHED
 
 FOLDER: Final = "changes"
@@ -194,10 +195,14 @@ def stretches_of(files: Iterable[ChangesFile], bases: Sequence[Base]) -> list[St
 
 
 def survey_of(
-    listing: Listing, damaged: Set[ChangesFile], last: tuple[Timeline, Position] | None
+    listing: Listing,
+    damaged: Set[ChangesFile],
+    last: tuple[Timeline, Position] | None,
+    retention: Retention | None = None,
 ) -> Survey:
     """Return the writer's work. `last` is the end of the last segment that it stored."""
-    names, sound = needless(listing), [each for each in listing.files if each not in damaged]
+    names = needless(listing, retention)
+    sound = [each for each in listing.files if each not in damaged]
     gone = set(names)
     groups = merges(each for each in sound if each.name not in gone)
     own = [
@@ -233,12 +238,15 @@ def merged(group: Sequence[ChangesFile], token: str, size_bytes: int) -> Changes
     )
 
 
-def needless(listing: Listing) -> list[str]:
+def needless(listing: Listing, retention: Retention | None = None) -> list[str]:
     """Return the names that no restore from a backup needs, each timeline's oldest files first.
 
     Those are the files before the oldest backup of their stretch. Of a stretch without a backup
     they are the files that are older than all backups of its cluster: the others still show what
     changed.
+
+    Such files may continue a backup in the directory of the previous writer. So with a `retention`
+    they stay for as long as that would keep a backup of their time.
     """
     stored = {each.name for each in listing.backups}
     newest_s = {each.cluster_id: each.taken_s for each in listing.backups}
@@ -258,11 +266,17 @@ def needless(listing: Listing) -> list[str]:
         return file.to_ms < 1000 * horizon_s
 
     names = [each.name for each in listing.notes if is_stale(each)]
+    unused: list[ChangesFile] = []
     for stretch in stretches_of(listing.files, [e for e in listing.notes if not is_stale(e)]):
         if stretch.bases:
-            names += (each.name for each in files_before(stretch, stretch.bases[0].position))
+            unused += files_before(stretch, stretch.bases[0].position)
         else:
-            names += (each.name for each in stretch.files if is_old(each))
+            unused += filter(is_old, stretch.files)
+    # Without any limit an operator deletes backups by hand, and their notes show that.
+    if retention is not None and (retention.count or retention.age_s or not names):
+        expired_s = _expired_until_s(listing.backups, retention)
+        unused = [each for each in unused if each.from_ms // 1000 <= expired_s]
+    names += (each.name for each in unused)
     return names + [each.name + UNFINISHED for each in listing.unfinished if is_old(each)]
 
 
@@ -277,6 +291,15 @@ def files_before(stretch: Stretch, base: Position) -> Sequence[ChangesFile]:
         if is_whole and base.reaches(files[at].start):
             return files[:at]
     return ()
+
+
+def _expired_until_s(backups: Sequence[BackupFile], retention: Retention) -> int:
+    """Return the time up to which a further backup would have expired beside these; else -1."""
+    if 0 < retention.count <= len(backups):
+        return backups[-retention.count].taken_s
+    if retention.age_s and len(backups) >= KEPT_MIN:
+        return min(backups[-KEPT_MIN].taken_s, backups[-1].taken_s - retention.age_s)
+    return -1
 
 
 def _runs(

@@ -22,6 +22,7 @@ from server.archive.status import Status
 from server.archive.storage import TOKEN_BYTES, DamagedFileError, Storage
 from server.archive.timeline import Cut, Timeline
 from server.archive.worker import Worker
+from server.configuration.backups import Retention
 from server.destinations.errors import BackupError, reason_of
 
 GATHER_S_MIN, GATHER_S_MAX = 0.02, 1.0
@@ -79,7 +80,9 @@ class Writer:
         worker: Worker,
         metrics: Metrics,
         log: Logger,
+        retention: Retention | None = None,
     ) -> None:
+        self._retention = retention
         self._origin = host.origin()
         self._interval_s = interval_ms / 1000
         self._host = host
@@ -280,7 +283,9 @@ class Writer:
         """List the destination, and note whether it leads from a backup to the last segment."""
         stored, damaged, backup_count = self._stored, self._damaged, self._backup_count
         end = stored and (stored[0], stored[1].position)
-        survey = await self._worker.run(lambda storage: survey_of(storage.listing(), damaged, end))
+        survey = await self._worker.run(
+            lambda storage: survey_of(storage.listing(), damaged, end, self._retention)
+        )
         if not stored or (stored[0], backup_count) != (self.stored_timeline, self._backup_count):
             return survey
         if survey.bases is None:  # That segment itself is gone: the next one shows what is left.

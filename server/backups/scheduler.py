@@ -64,7 +64,9 @@ async def back_up(
     async with trio.open_nursery() as nursery:
         if settings.changes_ms:
             worker = Threads(settings.location, lambda: driver.store.path)
-            archiver = Archiver(settings.changes_ms, worker, driver, tables, metrics, log)
+            archiver = Archiver(
+                settings.changes_ms, worker, driver, tables, metrics, log, settings.retention
+            )
             nursery.start_soon(archiver.run)
         await Scheduler(settings, driver, tables, metrics, log, archiver=archiver).run()
 

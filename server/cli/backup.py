@@ -24,6 +24,7 @@ from net.store.errors import StoreError
 from server.archive.catalogue import needless
 from server.archive.reader import NEAR_MS, Archive, Point
 from server.archive.storage import Storage, open_storage
+from server.archive.wording import early_end
 from server.backups import verifying
 from server.backups.succession import predecessors, successions_among
 from server.cli.backup_changes import (
@@ -188,7 +189,7 @@ def prune(dry_run: bool, **flags: str | None) -> None:
             click.echo(f"{'Would delete' if dry_run else 'Deleted'} {each.name}")
         listing = storage.listing()
         kept = [each for each in listing.backups if each not in old]
-        if names := needless(evolve(listing, backups=kept)):
+        if names := needless(evolve(listing, backups=kept), retention):
             for name in () if dry_run else names:
                 storage.delete(name)
             count = counted(len(names), "file")
@@ -213,7 +214,10 @@ def _point(archive: Archive, at: str | None, revision: int | None) -> Point:
         assert revision is not None, "one of both is given"
         return archive.point_of(revision)
     if at.strip().lower() == LATEST:
-        return archive.newest()
+        point = archive.newest()
+        if caution := early_end(point.time_ms, int(time.time() * 1000)):
+            tell("backup fetch", caution)
+        return point
     try:
         time_ms = ms_of(parse_time(at, datetime.now()))
     except ValueError as fault:

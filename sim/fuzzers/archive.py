@@ -323,7 +323,10 @@ class ArchiveFuzzer(TaskFuzzer):
         driver = cast(
             Driver, SimpleNamespace(node=node, store=store, engine=SimpleNamespace(role=role))
         )
-        own = Archiver(self._interval_ms, self._sites[member], driver, tables, metrics, SILENT)
+        kept = Retention(count=_BACKUPS_KEPT)
+        own = Archiver(
+            self._interval_ms, self._sites[member], driver, tables, metrics, SILENT, kept
+        )
         settings = BackupSettings(_EveryMinute("* * * * *"), Location("/b"), Retention(), 30_000)
         tasks = own.run, Scheduler(settings, driver, tables, metrics, SILENT, archiver=own).run
         scope = self._scopes[member] = trio.CancelScope()

@@ -332,3 +332,10 @@ def test_a_large_segment_is_whole_and_compressed_as_far_as_its_values_allow(tmp_
     content = made.cut().read_bytes()
     assert [each.value for each in Segment(Stored(content), None, "").versions()] == values
     assert len(content) < (random_share + 0.1) * 500_000
+
+
+def test_the_latest_state_of_a_former_writer_comes_with_the_place_of_the_rest(made, monkeypatch):
+    for age_s, is_told in ((5, False), (60, True)):
+        monkeypatch.setattr(time, "time", lambda age_s=age_s: made.now_ms / 1000 + age_s)
+        told = backup(made, "fetch", "--at=latest", str(made.directory.parent / f"{age_s}.db"))
+        assert (told.code, "another member has the later changes" in told.err) == (0, is_told)
