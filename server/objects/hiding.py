@@ -11,12 +11,13 @@ from server.objects.nodes import Node, Tree
 HIDDEN: Final = "(hidden)"
 
 _SHOWN: Final = ("apiVersion", "kind", "metadata", "type", "immutable")
-_COPIES: Final = (
-    "kubectl.kubernetes.io/last-applied-configuration",
-    "objectset.rio.cattle.io/applied",
-    "openshift.io/token-secret.value",
-)
-"""Annotations that repeat the values. Those of other tools are recognised as JSON."""
+_SHOWN_ANNOTATIONS: Final = frozenset((
+    "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid",
+    "meta.helm.sh/release-name", "meta.helm.sh/release-namespace", "helm.sh/resource-policy",
+    "cert-manager.io/certificate-name", "cert-manager.io/issuer-group",
+    "cert-manager.io/issuer-kind", "cert-manager.io/issuer-name", "argocd.argoproj.io/tracking-id",
+))  # fmt: skip
+"""Any other may have the values: as a copy in some encoding, a command line, or a hash."""
 
 
 def without_secrets(tree: Tree) -> Tree:
@@ -26,7 +27,9 @@ def without_secrets(tree: Tree) -> Tree:
     shown = {name: node if name in _SHOWN else _hidden(node) for name, node in tree.items()}
     metadata = tree.get("metadata")
     if isinstance(metadata, dict) and isinstance(notes := metadata.get("annotations"), dict):
-        kept: Tree = {name: HIDDEN if _is_copy(name, x) else x for name, x in notes.items()}
+        kept: Tree = {
+            name: x if name in _SHOWN_ANNOTATIONS else HIDDEN for name, x in notes.items()
+        }
         shown["metadata"] = {**metadata, "annotations": kept}
     return shown
 
@@ -38,7 +41,3 @@ def may_be_secret(value: bytes) -> bool:
 
 def _hidden(node: Node) -> Node:
     return dict.fromkeys(node, HIDDEN) if isinstance(node, dict) else HIDDEN
-
-
-def _is_copy(name: str, text: Node) -> bool:
-    return name in _COPIES or not isinstance(text, str) or text.lstrip().startswith("{")

@@ -104,6 +104,12 @@ def test_trine_get_prints_the_yaml_of_kubectl(shop):
 
     ours, theirs = both("deployments/shop/web", "deployment", "web")
     assert ours == theirs
+    for key in (
+        "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com",
+        "apiregistration.k8s.io/apiservices/v1.apps",
+    ):
+        ours, theirs = both(key, *key.split("/")[1:])
+        assert yaml.safe_load(ours) == yaml.safe_load(theirs)
     ours, theirs = both("secrets/shop/login", "secret", "login")
     assert yaml.safe_load(ours) == yaml.safe_load(theirs)
 

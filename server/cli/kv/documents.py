@@ -9,6 +9,7 @@ from net.pb import kv_pb2, rpc_pb2 as pb
 from net.store.escaping import escaped
 from server.objects.envelope import encoding_of, encryption_of
 from server.objects.hiding import HIDDEN, may_be_secret, without_secrets
+from server.objects.served import as_served
 from server.objects.trees import Tree, tree_of
 from server.objects.yaml_text import as_yaml
 
@@ -39,7 +40,7 @@ def _value(pair: kv_pb2.KeyValue, shows_secrets: bool) -> tuple[str, str]:
     """Return the document, and what the comment says of its form."""
     value = pair.value
     if (tree := tree_of(value)) is not None:
-        tree = _with_resource_version(tree, pair.mod_revision)
+        tree = _with_resource_version(as_served(tree), pair.mod_revision)
         shown = tree if shows_secrets else without_secrets(tree)
         hint = "" if shown == tree else "; --show-secrets shows the values"
         return as_yaml(shown), f", {encoding_of(value).value}{hint}"

@@ -4,6 +4,7 @@ import pytest
 import yaml
 
 from server.objects.hiding import without_secrets
+from server.objects.served import as_served
 from server.objects.trees import tree_of
 from server.objects.yaml_text import as_yaml
 from tests.support.stored_objects import corpus
@@ -43,10 +44,42 @@ def test_a_secret_keeps_its_names_and_loses_its_values():
 
 
 def test_unknown_fields_of_a_secret_and_copies_by_other_tools_are_hidden():
-    notes = {"kapp.k14s.io/original": '{"data": 1}', "team": "shop"}
+    notes = {
+        "kapp.k14s.io/original": '{"data": 1}',
+        "banzaicloud.com/last-applied": "eyJkYXRhIjogMX0=",
+        "kubernetes.io/change-cause": "kubectl create secret generic a --from-literal=pin=1",
+        "meta.helm.sh/release-name": "shop",
+    }
+    shown = dict.fromkeys(notes, "(hidden)") | {"meta.helm.sh/release-name": "shop"}
     assert without_secrets({"kind": "Secret", "9": "x", "metadata": {"annotations": notes}}) == {
         "kind": "Secret",
         "9": "(hidden)",
-        "metadata": {"annotations": {"kapp.k14s.io/original": "(hidden)", "team": "shop"}},
+        "metadata": {"annotations": shown},
     }
     assert without_secrets({"kind": "ConfigMap", "data": 1}) == {"kind": "ConfigMap", "data": 1}
+
+
+def test_a_crd_is_printed_as_v1_with_the_schema_in_each_version():
+    schema, hook = {"openAPIV3Schema": {"type": "object"}}, {"url": "https://a"}
+    spec = {
+        "version": "a",
+        "versions": [
+            {"name": "a"},
+            {"name": "b", "additionalPrinterColumns": [{"JSONPath": ".x"}]},
+        ],
+        "validation": schema,
+        "preserveUnknownFields": False,
+        "conversion": {"strategy": "Webhook", "webhookClientConfig": hook},
+    }
+    text = as_yaml(as_served({"apiVersion": "apiextensions.k8s.io/v1beta1", "spec": spec}))
+    assert text.count("openAPIV3Schema") == 2
+    assert yaml.safe_load(text) == {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "spec": {
+            "versions": [
+                {"name": "a", "schema": schema},
+                {"name": "b", "schema": schema, "additionalPrinterColumns": [{"jsonPath": ".x"}]},
+            ],
+            "conversion": {"strategy": "Webhook", "webhook": {"clientConfig": hook}},
+        },
+    }
