@@ -211,7 +211,12 @@ class PrefixQuotas:
     def reporting(self) -> Steps[Report]:
         """Return the counts and the use of each limit; each is as it is at its turn."""
         self.work()
-        return report_of(self._counts.accounts, self.limits, is_complete=self.is_complete)
+        return report_of(
+            self._counts.accounts,
+            self.limits,
+            is_complete=self.is_complete,
+            shared_bytes=self._shared_limit(),
+        )
 
     def _follow(self) -> None:
         """Do a slice of the counts in use, and say when they need the next one."""

@@ -6,15 +6,20 @@ from operator import add
 
 from core.model.incremental import Steps
 from core.quotas.accounts import Account, Accounts
-from core.quotas.limits import Limit, Limits
+from core.quotas.limits import UNLIMITED_BYTES, Limit, Limits
 from core.quotas.report import Count, LimitUse, Report
 
 SLICE_ROWS = 250
 """Cells of a slice, and accounts without any."""
 
 
-def report_of(accounts: Accounts, limits: Limits, *, is_complete: bool) -> Steps[Report]:
-    """Return the report. The table may change between slices; new resources are then left out."""
+def report_of(
+    accounts: Accounts, limits: Limits, *, is_complete: bool, shared_bytes: int = UNLIMITED_BYTES
+) -> Steps[Report]:
+    """Return the report. The table may change between slices; new resources are then left out.
+
+    The limits of resources are told as `shared_bytes` lowers them.
+    """
     rows, resources, uses = numbers(1), dict[bytes, Count](), list[LimitUse]()
     for prefix in sorted(accounts.resources):
         account = accounts.resources[prefix]
@@ -25,6 +30,12 @@ def report_of(accounts: Accounts, limits: Limits, *, is_complete: bool) -> Steps
         if not limit.is_unlimited:
             account = accounts.prefixes.get(prefix) or Account(prefix, None)
             uses.append(_use(account, limit, (yield from _count(account, rows))))
+    if shared_bytes < UNLIMITED_BYTES:
+        for at, use in enumerate(uses):
+            if (own := accounts.resources.get(use.prefix)) and limits.is_sharing(own.resource):
+                uses[at] = use._replace(limit_bytes=max(1, min(use.limit_bytes, shared_bytes)))
+            if not next(rows) % SLICE_ROWS:
+                yield
     others = yield from _count(accounts.others, rows)
     return Report(is_complete, resources, others, sorted(uses))
 

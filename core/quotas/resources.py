@@ -116,6 +116,13 @@ def resource_of(key: bytes) -> Resource:
     return Resource(prefix_of(key))
 
 
+def namespace_prefix(key: bytes) -> bytes:
+    """Return the prefix of a key's resource, with the namespace if the object has one."""
+    prefix, _, name = resource_of(key)
+    end = key.find(b"/", len(prefix), PREFIX_BYTES_MAX) + 1
+    return key[:end] if name and end else prefix
+
+
 def _vital_prefix(directory: bytes) -> bytes:
     """Return the prefix of the vital resource that has such directories, under any root; or b""."""
     match directory.rsplit(b"/", 3):

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13net/pb/doctor.proto\x12\x07trinepb\"\x1f\n\x0e\x45xamineRequest\x12\r\n\x05usage\x18\x01 \x01(\x08\" \n\x0f\x45xamineResponse\x12\r\n\x05\x66\x61\x63ts\x18\x01 \x01(\x0c\"5\n\x13\x43ountHistoryRequest\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x11\n\trange_end\x18\x02 \x01(\x0c\"L\n\x14\x43ountHistoryResponse\x12\x0c\n\x04keys\x18\x01 \x01(\x03\x12\x14\n\x0cold_versions\x18\x02 \x01(\x03\x12\x10\n\x08\x66reed_at\x18\x03 \x01(\x03\"\x0c\n\nTopRequest\"\x1f\n\x0bTopResponse\x12\x10\n\x08\x61\x63tivity\x18\x01 \x01(\x0c\"!\n\x0fStatusExtension\x12\x0e\n\x05\x62uild\x18\xe8\x07 \x01(\t2\xc5\x01\n\x06\x44octor\x12<\n\x07\x45xamine\x12\x17.trinepb.ExamineRequest\x1a\x18.trinepb.ExamineResponse\x12K\n\x0c\x43ountHistory\x12\x1c.trinepb.CountHistoryRequest\x1a\x1d.trinepb.CountHistoryResponse\x12\x30\n\x03Top\x12\x13.trinepb.TopRequest\x1a\x14.trinepb.TopResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13net/pb/doctor.proto\x12\x07trinepb\"\x1f\n\x0e\x45xamineRequest\x12\r\n\x05usage\x18\x01 \x01(\x08\" \n\x0f\x45xamineResponse\x12\r\n\x05\x66\x61\x63ts\x18\x01 \x01(\x0c\"5\n\x13\x43ountHistoryRequest\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x11\n\trange_end\x18\x02 \x01(\x0c\"L\n\x14\x43ountHistoryResponse\x12\x0c\n\x04keys\x18\x01 \x01(\x03\x12\x14\n\x0cold_versions\x18\x02 \x01(\x03\x12\x10\n\x08\x66reed_at\x18\x03 \x01(\x03\" \n\nTopRequest\x12\x12\n\nnamespaces\x18\x01 \x01(\x08\"3\n\x0bTopResponse\x12\x10\n\x08\x61\x63tivity\x18\x01 \x01(\x0c\x12\x12\n\nnamespaces\x18\x02 \x01(\x0c\"!\n\x0fStatusExtension\x12\x0e\n\x05\x62uild\x18\xe8\x07 \x01(\t2\xc5\x01\n\x06\x44octor\x12<\n\x07\x45xamine\x12\x17.trinepb.ExamineRequest\x1a\x18.trinepb.ExamineResponse\x12K\n\x0c\x43ountHistory\x12\x1c.trinepb.CountHistoryRequest\x1a\x1d.trinepb.CountHistoryResponse\x12\x30\n\x03Top\x12\x13.trinepb.TopRequest\x1a\x14.trinepb.TopResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,11 +40,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_COUNTHISTORYRESPONSE']._serialized_start=154
   _globals['_COUNTHISTORYRESPONSE']._serialized_end=230
   _globals['_TOPREQUEST']._serialized_start=232
-  _globals['_TOPREQUEST']._serialized_end=244
-  _globals['_TOPRESPONSE']._serialized_start=246
-  _globals['_TOPRESPONSE']._serialized_end=277
-  _globals['_STATUSEXTENSION']._serialized_start=279
-  _globals['_STATUSEXTENSION']._serialized_end=312
-  _globals['_DOCTOR']._serialized_start=315
-  _globals['_DOCTOR']._serialized_end=512
+  _globals['_TOPREQUEST']._serialized_end=264
+  _globals['_TOPRESPONSE']._serialized_start=266
+  _globals['_TOPRESPONSE']._serialized_end=317
+  _globals['_STATUSEXTENSION']._serialized_start=319
+  _globals['_STATUSEXTENSION']._serialized_end=352
+  _globals['_DOCTOR']._serialized_start=355
+  _globals['_DOCTOR']._serialized_end=552
 # @@protoc_insertion_point(module_scope)

@@ -35,14 +35,18 @@ class CountHistoryResponse(_message.Message):
     def __init__(self, keys: _Optional[int] = ..., old_versions: _Optional[int] = ..., freed_at: _Optional[int] = ...) -> None: ...
 
 class TopRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("namespaces",)
+    NAMESPACES_FIELD_NUMBER: _ClassVar[int]
+    namespaces: bool
+    def __init__(self, namespaces: _Optional[bool] = ...) -> None: ...
 
 class TopResponse(_message.Message):
-    __slots__ = ("activity",)
+    __slots__ = ("activity", "namespaces")
     ACTIVITY_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACES_FIELD_NUMBER: _ClassVar[int]
     activity: bytes
-    def __init__(self, activity: _Optional[bytes] = ...) -> None: ...
+    namespaces: bytes
+    def __init__(self, activity: _Optional[bytes] = ..., namespaces: _Optional[bytes] = ...) -> None: ...
 
 class StatusExtension(_message.Message):
     __slots__ = ("build",)

@@ -20,13 +20,15 @@ from server.cli.client import DURATION, access_of, access_options
 from server.cli.examining import EXAMINING_S
 from server.cli.terminal import is_screen, whole_screen
 from server.cli.top_screen import KEYS, Line, report, screen, sorted_rows
-from server.client.calls import Access, CallError, Connection, connected
+from server.client.calls import Access, CallError, Connection, call, connected
 from server.client.failover import Failover, NoAnswerError
+from server.configuration.memory import size_text
 from server.doctor.activity import Activity, Row
-from server.doctor.facts import from_json, to_json
-from server.output import json_text, tell
+from server.doctor.facts import Usage, from_json, to_json
+from server.output import fail, json_text, table, tell
 
 INTERVAL_S: Final = 2.0
+_COUNTING_S: Final = 60.0
 _KEYS_S: Final = 0.1
 
 
@@ -41,6 +43,11 @@ _KEYS_S: Final = 0.1
 )
 @click.option("--once", is_flag=True, help="Print all rows once, and end.")
 @click.option(
+    "--namespaces",
+    is_flag=True,
+    help="Count all keys once, and print the largest resources by namespace.",
+)
+@click.option(
     "--interval",
     type=DURATION,
     help="Time between two updates.  [default: 2s in a terminal, else only one output]",
@@ -53,7 +60,14 @@ _KEYS_S: Final = 0.1
     show_default=True,
     help="A table, or JSON on one line.",
 )
-def top(sort: str, once: bool, interval: float | None, write_out: str, **shared: Any) -> None:
+def top(
+    sort: str,
+    once: bool,
+    interval: float | None,
+    write_out: str,
+    namespaces: bool = False,
+    **shared: Any,
+) -> None:
     """Show size, writes, watchers and writers by resource of Kubernetes, or by prefix.
 
     SIZE includes the OLD versions, which a compaction frees. Rates cover the last 5 to 10 s. WATCH
@@ -62,6 +76,11 @@ def top(sort: str, once: bool, interval: float | None, write_out: str, **shared:
     """
     if once and interval is not None:
         raise click.UsageError("--once and --interval exclude each other: choose one.")
+    if namespaces:
+        if interval is not None:
+            raise click.UsageError("--namespaces counts once: leave out --interval.")
+        _print_namespaces(_namespaces(access_of(**shared)), write_out)
+        return
     answers = _answers(access_of(**shared), interval or INTERVAL_S)
     first = next(answers)
     if isinstance(first, str):
@@ -115,6 +134,36 @@ def _activity(member: Connection) -> Activity:
         return from_json(Activity, json.loads(answer.activity))
     except (TypeError, ValueError) as fault:
         raise CallError(f"{member.endpoint}: cannot read its answer: {fault}") from fault
+
+
+def _namespaces(access: Access) -> Usage:
+    """Return the count of the first member that makes one; else end the command."""
+    patient = attrs.evolve(access, timeout_s=access.timeout_s + _COUNTING_S)
+    request, faults = pb.TopRequest(namespaces=True).SerializeToString(), list[str]()
+    for endpoint in access.endpoints:
+        try:
+            answer = call(
+                patient, endpoint, "/trinepb.Doctor/Top", request, pb.TopResponse.FromString
+            )
+            if answer.namespaces:
+                return from_json(Usage, json.loads(answer.namespaces))
+            faults.append(f"{endpoint}: --namespaces needs a member of 0.3.0 or later")
+        except CallError as fault:
+            faults.append(_explained(endpoint, fault))
+        except (TypeError, ValueError) as fault:
+            faults.append(f"{endpoint}: cannot read its answer: {fault}")
+    fail("top", printable("; ".join(faults)))
+
+
+def _print_namespaces(usage: Usage, write_out: str) -> None:
+    if write_out == "json":
+        click.echo(json_text(to_json(usage)))
+        return
+    rows = [
+        (each.prefix, size_text(each.size_bytes), f"{each.keys:,}", f"{each.old_versions:,}")
+        for each in usage.prefixes or ()
+    ]
+    click.echo(table(("RESOURCE AND NAMESPACE", "SIZE", "KEYS", "OLD"), rows))
 
 
 def _explained(endpoint: str, fault: CallError) -> str:

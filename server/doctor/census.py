@@ -9,7 +9,7 @@ import trio
 
 from core.mvcc import usage as core_usage
 from core.node import Node
-from core.quotas.resources import resource_of
+from core.quotas.resources import namespace_prefix, resource_of
 from net.store.escaping import printable_bytes
 from net.transport.boundary import FAILED, NO_BOUNDARY, Boundary, Entrance
 from server.doctor.facts import Prefix, Usage
@@ -52,16 +52,25 @@ class Census:
         return None, min(99, percent(self._partial.total.size_bytes, self._size_bytes))
 
     async def of_range(
-        self, start: bytes, end: bytes | None, is_wanted: Callable[[], bool]
+        self,
+        start: bytes,
+        end: bytes | None,
+        is_wanted: Callable[[], bool],
+        group_of: Callable[[bytes], bytes] = core_usage.prefix_of,
     ) -> core_usage.Usage:
         """Count a range anew, one at a time; stop early once it is not wanted."""
         usage = core_usage.Usage()
         async with self._counting_range:
-            for _ in core_usage.count_usage(self._node.state, usage, start, end):
+            for _ in core_usage.count_usage(self._node.state, usage, start, end, group_of=group_of):
                 await trio.lowlevel.checkpoint()
                 if not is_wanted():
                     break
         return usage
+
+    async def of_namespaces(self, is_wanted: Callable[[], bool]) -> Usage:
+        """Count all keys anew, by resource and namespace."""
+        revision = self._node.state.revision
+        return _told(revision, await self.of_range(b"", None, is_wanted, namespace_prefix))
 
     def _is_due(self) -> bool:
         state = self._node.state
@@ -92,10 +101,13 @@ class Census:
             took_s += time.thread_time() - began_s
             await trio.lowlevel.checkpoint()
             began_s = time.thread_time()
-        rows = sorted(usage.prefixes.items(), key=lambda row: -row[1].size_bytes)
-        prefixes = tuple(_prefix(*row) for row in rows)
-        self._usage = Usage(self._revisions[0], _prefix(b"", usage.total), prefixes)
+        self._usage = _told(self._revisions[0], usage)
         self._rests_until_s = trio.current_time() + REST_FACTOR * took_s
+
+
+def _told(revision: int, usage: core_usage.Usage) -> Usage:
+    rows = sorted(usage.prefixes.items(), key=lambda row: -row[1].size_bytes)
+    return Usage(revision, _prefix(b"", usage.total), tuple(_prefix(*row) for row in rows))
 
 
 def _resource_prefix(key: bytes) -> bytes:

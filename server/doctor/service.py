@@ -129,10 +129,14 @@ class DoctorService:
         if pending.is_wanted:
             pending.answer(document(to_json(watchers)))
 
-    async def _top(self, asked: DoctorRequest, _request: pb.TopRequest) -> None:
-        activity = await self._meter.activity()
-        if not asked.call.over:
+    async def _top(self, asked: DoctorRequest, request: pb.TopRequest) -> None:
+        if request.namespaces:
+            usage = await self._census.of_namespaces(lambda: not asked.call.over)
+            response = pb.TopResponse(namespaces=json.dumps(to_json(usage)).encode())
+        else:
+            activity = await self._meter.activity()
             response = pb.TopResponse(activity=json.dumps(to_json(activity)).encode())
+        if not asked.call.over:
             asked.call.reply(response.SerializeToString())
 
     async def _page(self, pending: Http1Pending, is_day: bool) -> None:

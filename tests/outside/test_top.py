@@ -72,7 +72,11 @@ def test_every_view_names_resource_and_writer_and_with_users_only_root_sees_them
         for line in ("user add root:pw", "user add ann:pw", "auth enable"):
             cluster.ctl(member, *line.split())
         assert top(at, "--user=root:pw")["rows"][0]["name"] == "widgets.example.com"
-        for login in ((), ("--user=ann:pw",)):
+        (row,) = top(at, "--user=root:pw", "--namespaces")["prefixes"]
+        assert (row["prefix"], row["keys"]) == (f"{WIDGETS}shop/", 1)
+        told = trine("top", f"--endpoints={at}", PATIENT, "--user=root:pw", "--namespaces")
+        assert f"| {WIDGETS}shop/ |" in told.out
+        for login in ((), ("--user=ann:pw",), ("--user=ann:pw", "--namespaces")):
             told = trine("top", f"--endpoints={at}", PATIENT, *login)
             assert (told.code, told.out, "give --user root" in told.err) == (1, "", True)
         open_to_all = fetched(page) + fetched(f"{page}/metrics") + str(doctor(at, "--user=ann:pw"))

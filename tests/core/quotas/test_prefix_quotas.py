@@ -220,6 +220,9 @@ def test_resources_that_grow_together_leave_room_for_leases_nodes_and_deletions(
     node = flooded([b"r%d" % each for each in range(count)], (("", "40%"), *own))
     assert 160_000 <= node.state.resident_bytes <= 180_000
     assert "objects fill 80% of the quota" in verdict(node, Put(b"/registry/r0/shop/x")).text
+    assert {use.limit_bytes for use in settled(node).limits} == {
+        180_000 - node.state.resident_bytes
+    }
     for key in (b"leases/kube-system/a", b"minions/a", b"secrets/shop/small", b"r0/shop/0"):
         assert verdict(node, Put(b"/registry/" + key, bytes(1_000))) is None
     apply(node, DeleteRange(b"/registry/r1", b"/registry/r2"), Put(b"next"))
