@@ -36,6 +36,8 @@ PARTS = {
 BACK_S = 30.0
 PIECE = 1 << 20
 WORDS = 300
+UNUSED = b"\0\xf5\xc1\xfa\xc0\xf7\xfd\xf9\xfb"
+"""The bytes in the preallocated space of journals: etcd's zeros, and Trine's filler."""
 
 
 class Corrupt:
@@ -91,13 +93,13 @@ def truncate(path: Path, chance: Random) -> int:
 
 
 def used_bytes(path: Path) -> int:
-    """Return the end of the last byte that is not 0; journals have preallocated space after it."""
+    """Return the size of a file without the preallocated space at its end."""
     with path.open("rb") as file:
         end = file.seek(0, 2)
         while end:
             begin = max(0, end - PIECE)
             file.seek(begin)
-            piece = file.read(end - begin).rstrip(b"\0")
+            piece = file.read(end - begin).rstrip(UNUSED)
             if piece:
                 return begin + len(piece)
             end = begin

@@ -411,6 +411,7 @@ class Driver:
             self._io.jobs.append(job)
         if self._staged_snapshots.wanted is not None:
             self._install(self._staged_snapshots.wanted)
+        self.writer.seal_if_idle(now_ms)
         if self.space.is_full:
             self.space.tick(now_ms)
 

@@ -5,6 +5,7 @@ finds no room is not written at all, and `net.event_loop.disk_space` is told.
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from core.model.ids import Index, MemberId, Term
 from net.disk import DiskFull
@@ -16,6 +17,8 @@ from net.journal import PACK as PACK_FRAME, Frame, HardState, Journal, SnapshotM
 from net.observe.metrics import Metrics
 from net.raft.replicator import Persist
 
+SEAL_AFTER_MS = 1_000
+"""A journal that gets no batch for so long is sealed."""
 _FRAME_BYTES = 32
 """The approximate size of a frame without its payload."""
 
@@ -32,6 +35,8 @@ class JournalWriter:
         self._space = space
         self._metrics = metrics
         self._is_preparing = False
+        self._idle_since = 0, 0
+        """The newest batch that `seal_if_idle` has seen, and when it first saw it, in ms."""
 
     def append_batch(self, persist: Persist, refused: int) -> bool:
         """Carry out one write of the engine; return False if the disk has no room for it.
@@ -73,6 +78,19 @@ class JournalWriter:
         return self._append_then(
             [mark.frame(), StoreSwitch(staged.generation, index).frame()], then
         )
+
+    def seal_if_idle(self, now_ms: int) -> None:
+        """Record in an idle journal that its last batch is synced, as a next batch would.
+
+        Nothing waits for the seal, so the kernel's writeback or the next sync makes it durable.
+        """
+        batch, since_ms = self._idle_since
+        if batch != self.syncs.appended:
+            self._idle_since = self.syncs.appended, now_ms
+        elif batch and now_ms - since_ms >= SEAL_AFTER_MS and not self._space.is_full:
+            self._idle_since = batch, now_ms
+            with suppress(DiskFull):  # The next batch reports it.
+                self._journal.seal()
 
     def begin_preparing(self) -> Job | None:
         """Return the job that prepares the journal's next segment; None while one runs."""

@@ -5,18 +5,18 @@ one thread. Bytes are durable once `sync` has returned a position at or after th
 (INV-REPLY-AFTER-PERSIST depends on that). After any disk error but `DiskFull` the journal refuses
 all calls, and the member recovers by opening it again.
 
-Known limit: damage within the last one or two batches of a member that crashed, which no later
-batch, seal or opening records as synced, looks like a torn tail and is cut.
+Known limit: if a disk takes back a synced write of the last batches, so that their filler is there
+again, that looks like a torn tail until a later batch, seal or opening records them as synced.
 
     | call          | runs in  | blocks for                                      |
     |---------------|----------|-------------------------------------------------|
     | append        | owner    | one pwrite into blocks that were written before |
     | sync          | a thread | one fdatasync, two when a segment was finished  |
-    | prepare_next  | a thread | 1 MiB of zeros, or one rename                   |
+    | prepare_next  | a thread | 1 MiB of filler, and a rename                   |
 """
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from threading import Lock
 from typing import Final
 
@@ -26,6 +26,7 @@ from core.model.ids import Index, Term
 from net.disk import Disk, DiskFull, File
 from net.encryption.cipher import CIPHER
 from net.encryption.keys import Keyring
+from net.journal import filler
 from net.journal.encryption import SegmentKey
 from net.journal.errors import JournalDamaged, JournalFailed
 from net.journal.layout import (
@@ -112,8 +113,10 @@ class Journal:
         """What `read_some` has found last; the owner reports and clears it."""
         active = self._files.get(self._end.segment)
         self._unrepaired = recovery.unrepaired
+        self._refused_bytes = 0
+        """How much of a batch that a full disk refused lies behind the end, until it is erased."""
         self._capacity = 0 if active is None or self._unrepaired else active.size_bytes()
-        """Size of the newest segment; 0 while the recovery is unfinished, so that nothing fits."""
+        """Size of the newest segment; 0 while `_repair_tail` has work, so that nothing fits."""
 
     @classmethod
     def open(
@@ -342,18 +345,12 @@ class Journal:
             self._truncation = None
             self.sync()
         # Of two fdatasyncs of one file at the same time, only one would report an error.
-        with self._syncing:
-            try:
-                self._spares.erase_keys()
-                for number, key in self._keys.items():
-                    self._files[number].write(ENVELOPE_AT, keyring.wrap(key.secret))
-                    self._files[number].datasync()
-                    key.key_id = keyring.current_id
-            except DiskFull:
-                raise
-            except OSError as error:
-                self._failure = error
-                raise
+        with self._syncing, self._noting_failure():
+            self._spares.erase_keys()
+            for number, key in self._keys.items():
+                self._files[number].write(ENVELOPE_AT, keyring.wrap(key.secret))
+                self._files[number].datasync()
+                key.key_id = keyring.current_id
 
     def renew(self, index: Index) -> None:
         """Replace all segments by a new one with the packs above `index`, durably: after damage.
@@ -396,6 +393,7 @@ class Journal:
         """Record the synced end without a further batch: damage before it is then no tear.
 
         For an idle journal. Does nothing if there are unsynced bytes, or if the segment is full.
+        Raises DiskFull.
         """
         self._check_usable()
         if self._end != self._synced or self._sealed == self._end:
@@ -466,36 +464,39 @@ class Journal:
         if capacity >= PROMISES_SEGMENT_BYTES and frames[-1].type == PACK:
             capacity -= PROMISES_BYTES
         if end.offset + len(batch.data) > capacity:
-            if self._unrepaired is None:
-                self._begin_segment(frames)
-            else:
-                self._finish_recovery()
+            if self._repair_tail():
                 self._write_batch(frames)
+            else:
+                self._begin_segment(frames)
             return
         self._write(self._files[end.segment], end.offset, batch.data, stored)
         self._enter(frames, batch, end)
 
-    def _finish_recovery(self) -> None:
-        """Do the writes of the recovery that a full disk has refused, if any. Raises DiskFull."""
-        if self._unrepaired is None:
-            return
-        try:
-            make_durable(self._unrepaired, self._files)
-        except DiskFull:
-            raise
-        except OSError as error:
-            self._failure = error
-            raise
-        self._unrepaired = None
-        self._capacity = self._files[self._end.segment].size_bytes()
+    def _repair_tail(self) -> bool:
+        """Finish a recovery, or erase a batch, that a full disk has interrupted.
+
+        Returns whether there was one. Raises DiskFull.
+        """
+        if self._unrepaired is None and not self._refused_bytes:
+            return False
+        number, offset = self._end
+        self._capacity = 0
+        with self._syncing, self._noting_failure():
+            if self._unrepaired is not None:
+                make_durable(self._unrepaired, self._files)
+            filler.erase(self._files[number], offset, offset + self._refused_bytes)
+        self._unrepaired, self._refused_bytes = None, 0
+        self._capacity = self._files[number].size_bytes()
+        return True
 
     def _begin_segment(self, frames: Sequence[Frame]) -> None:
         """Write a batch as a new segment's first, with the frames that dropping old ones loses.
 
         If the batch is larger than a segment, its segment becomes larger.
         """
-        self._finish_recovery()
-        number, file = self._take_spare()
+        self._repair_tail()
+        with self._noting_failure():
+            number, file = self._spares.take()
         base = self._log.last_index
         made = file.size_bytes() // BLOCK_BYTES
         fields = Header(number, self._end, self._chain, self._log.term_at(base), base, made)
@@ -510,6 +511,9 @@ class Journal:
         start = Position(number, HEADER_BYTES)
         batch = encode_batch(frames, start, header_chain(header), self._synced)
         try:
+            if (needed := HEADER_BYTES + len(batch.data)) > file.size_bytes():
+                with self._noting_failure():
+                    filler.fill(file, made * BLOCK_BYTES, needed + filler.WORD_BYTES)
             self._write(file, 0, header + batch.data, frames)
         except OSError:
             file.close()
@@ -522,9 +526,11 @@ class Journal:
         self._log.begin_segment(number)
         self._enter(frames, batch, start)
 
-    def _take_spare(self) -> tuple[int, File]:
+    @contextmanager
+    def _noting_failure(self) -> Generator[None]:
+        """Make the journal refuse all further calls after any error of the disk but DiskFull."""
         try:
-            return self._spares.take()
+            yield
         except DiskFull:
             raise
         except OSError as error:
@@ -540,7 +546,11 @@ class Journal:
                 # A copy-on-write file system can refuse the last bytes. They may be there already,
                 # or be padding, which no checksum covers.
                 size = len(data) - (padding_bytes(len(frames[-1].payload)) if frames else 0)
-                if file.read(offset, size) != data[:size]:
+                found = file.read(offset, len(data))
+                if found[:size] != data[:size]:
+                    if offset:  # The caller gives a new segment back instead.
+                        self._refused_bytes = filler.written_bytes(found)
+                        self._repair_tail()
                     raise
         except DiskFull:
             raise

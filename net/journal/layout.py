@@ -7,7 +7,7 @@ exception, because a torn tail is normal.
     batch   := head frame*         link   := where the previous segment ended, and its chain
     frame   := crc length type term index payload pad-to-8
 
-Four rules make a recycled, torn or partly overwritten segment readable:
+Five rules make a recycled, torn or partly overwritten segment readable:
 
 * The number of a segment is its generation. No number is ever reused; each head contains it and
   seeds its CRC with it, so nothing of an earlier use of the same file verifies.
@@ -15,8 +15,10 @@ Four rules make a recycled, torn or partly overwritten segment readable:
   header contains the last one of the previous segment. So frames that were once cut off cannot
   become valid again after other frames that overwrite their beginning.
 * A head verifies by itself, so it can be found after damage. It records the position up to which
-  the journal was synced when its batch was written: before that a bad frame is damage, after it a
-  torn tail.
+  the journal was synced when its batch was written: before that a bad frame is damage.
+* After that position a bad batch is a torn tail only if it contains filler (`net.journal.filler`).
+  A flag in each head promises that filler follows its batch, also in all later segments. Releases
+  up to 0.2.0 ignore the flag, and write heads without it.
 * A header records the durable size of its file at its first use: a shorter file was truncated by
   something else, and is no torn tail.
 
@@ -49,7 +51,8 @@ _HEADER: Final = struct.Struct("<8sHHI16sQQQIIQQ")
 ENVELOPE_AT: Final = _HEADER.size
 _CRC: Final = struct.Struct("<I")
 _GENERATION: Final = struct.Struct("<4sQ")
-_HEAD: Final = struct.Struct("<IQQQIIxxxx")
+_HEAD: Final = struct.Struct("<IQQQIII")
+_FILLER_FOLLOWS: Final = 1
 _FRAME: Final = struct.Struct("<IB3xQQ")
 _FRAME_BYTES: Final = 4 + _FRAME.size
 _PADS: Final[tuple[bytes, ...]] = tuple(bytes(-(_FRAME_BYTES + n) % 8) for n in range(8))
@@ -205,7 +208,9 @@ def encode_batch(frames: Sequence[Frame], at: Position, chain: int, synced: Posi
     size = 0
     for frame in frames:
         size += frame_bytes(len(frame.payload))
-    body = _HEAD.pack(chain, at.offset, synced.segment, synced.offset, size, len(frames))
+    body = _HEAD.pack(
+        chain, at.offset, synced.segment, synced.offset, size, len(frames), _FILLER_FOLLOWS
+    )
     generation = _GENERATION.pack(_HEAD_MAGIC, at.segment)
     seed = zlib.crc32(generation + body)
     out = [generation, _CRC.pack(seed), body]
@@ -232,6 +237,7 @@ class Head:
     size_bytes: int
     count: int
     crc: int
+    filler_follows: bool = False
 
     @property
     def end(self) -> int:
@@ -250,10 +256,12 @@ def decode_head(image: bytes, number: int, offset: int, *, image_at: int = 0) ->
     body = image[at + 4 : offset + HEAD_BYTES]
     if zlib.crc32(body, zlib.crc32(generation)) != crc:
         return None
-    previous, own, segment, synced, size, count = _HEAD.unpack(body)
+    previous, own, segment, synced, size, count, flags = _HEAD.unpack(body)
     if own != image_at + offset or (segment, synced) > (number, own):
         return None
-    return Head(previous, own, Position(segment, synced), size, count, crc)
+    return Head(
+        previous, own, Position(segment, synced), size, count, crc, bool(flags & _FILLER_FOLLOWS)
+    )
 
 
 def heads(image: bytes, number: int, start: int) -> list[Head]:

@@ -3,7 +3,9 @@
 Bytes that can be read may be in the page cache only: after a kill because they were never synced,
 after a failed fdatasync because the kernel marks the pages as clean, so that a later fdatasync
 reports success. So everything after the last recorded synced end is written again, then synced.
-Recognised remains of a torn tail are overwritten with zeros, so that each tear is reported once.
+Everything behind the end becomes filler again (`net.journal.filler`): the remains of a torn tail,
+and the zeros or old batches in a segment of an earlier release. Unused segments with other content
+are deleted.
 
 A full file system that copies on write refuses these writes. Then the unused segments are deleted
 for room. If that is not enough, the bytes are only synced, which suffices after a kill, and the
@@ -16,6 +18,7 @@ import attrs
 
 from net.disk import Disk, DiskFull, File
 from net.encryption.keys import Keyring
+from net.journal import filler
 from net.journal.encryption import SegmentKey, segment_keys
 from net.journal.layout import Frame, Position
 from net.journal.log import Log
@@ -68,7 +71,10 @@ def recover(
         for number in found.accepted:
             files[number] = disk.open(segment_path(directory, number))
         for number in found.spare:
-            spares.adopt(number)
+            if found.filler_from[number]:
+                spares.give_back(number)
+            else:
+                spares.adopt(number)
         for number in found.leftover:
             spares.give_back(number)
         unrepaired = None if _repair(found, files, spares) else found
@@ -109,14 +115,14 @@ def _repair(found: Survey, files: dict[int, File], spares: Spares) -> bool:
 
 def make_durable(found: Survey, files: dict[int, File]) -> None:
     """Write the unsynced bytes again, erase a torn tail, and sync. Raises DiskFull."""
-    touched: set[int] = set()
     for number, start, end in unsynced_stretches(found):
         file = files[number]
         end = file.size_bytes() if end < 0 else end
         file.write(start, file.read(start, end - start))
-        touched.add(number)
+        file.datasync()
     for number, start, end in found.torn:
-        files[number].write(start, bytes(end - start))
-        touched.add(number)
-    for number in sorted(touched):
-        files[number].datasync()
+        if number != found.end.segment:
+            filler.erase(files[number], start, end)
+    if found.accepted:
+        number, start = found.end
+        filler.erase(files[number], start, found.filler_from[number])

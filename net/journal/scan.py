@@ -2,8 +2,9 @@
 
 The journal ends where the first batch fails to verify or to continue the chain. Every batch head
 that verifies, also after that end, records a position that was synced when it was written. If one
-of those is after the end, durable bytes are missing: `Survey.damage`. Cost: one read of every
-segment; memory for one segment without its trailing zeros.
+of those is after the end, durable bytes are missing: `Survey.damage`. It is damage too if the batch
+at the end was written whole (`net.journal.filler`). Cost: one read of every segment; memory for one
+segment without its unused end.
 """
 
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ import attrs
 from core.model.ids import Index, Term
 from net.disk import Disk
 from net.encryption.cipher import CIPHER
+from net.journal import filler
 from net.journal.errors import JournalDamaged, JournalUnreadable
 from net.journal.layout import (
     BLOCK_BYTES,
@@ -29,6 +31,7 @@ from net.journal.layout import (
     Placed,
     Position,
     decode_batch,
+    decode_head,
     decode_header,
     header_chain,
     heads,
@@ -40,7 +43,6 @@ SUFFIX = ".seg"
 """The suffix of segment files."""
 _DIGITS = 16
 _SLICE_BYTES = 1 << 18
-_BLANK = bytes(_SLICE_BYTES)
 
 
 def segment_path(directory: str, number: int) -> str:
@@ -95,15 +97,22 @@ class Survey:
     reports: list[SegmentReport] = attrs.Factory(list[SegmentReport])
     envelopes: dict[int, bytes] = attrs.Factory(dict[int, bytes])
     """The envelope of each accepted segment that is encrypted."""
+    filler_from: dict[int, int] = attrs.Factory(dict[int, int])
+    """For each segment the offset from which it holds only filler."""
+    filler_follows: bool = False
+    """Whether all that was written after `end` was written over filler."""
 
 
 @attrs.define
 class _Evidence:
-    """The highest synced position recorded by heads that are not part of the journal."""
+    """What the bytes that are not part of the journal say about its end."""
 
     claim: Position = START
+    """The highest synced position that their heads record."""
     claims: dict[int, Position] = attrs.Factory(dict[int, Position])
     """The same for each segment with such heads."""
+    changed: list[Position] = attrs.Factory(list[Position])
+    """Headers and batches that neither verify nor contain filler, in order."""
 
     def gather(self, image: "_Image", number: int, start: int) -> int:
         """Search a segment from `start` on; return the size of the torn batches found, at least."""
@@ -116,21 +125,33 @@ class _Evidence:
 
 @attrs.define
 class _Image:
-    """A segment in memory, without its trailing zeros unless they are needed.
+    """A segment in memory, without its unused end unless that is needed.
 
-    A prepared segment is all zeros, and the newest one mostly: allocating memory for them costs
-    five times as much as checking them.
+    A prepared segment is all filler, or zeros up to release 0.2.0, and the newest one mostly:
+    allocating memory for them costs five times as much as checking them.
     """
 
     data: bytes
     size_bytes: int
+    filler_from: int
+
+    @property
+    def ends_with_filler(self) -> bool:
+        return self.filler_from < self.size_bytes
+
+    def is_changed_at(self, number: int, offset: int) -> bool:
+        """Whether the batch at `offset`, which does not verify, shows no sign of a torn write."""
+        head = decode_head(self.data, number, offset)
+        end = offset + HEAD_BYTES if head is None else head.end
+        return end <= self.size_bytes and not filler.is_unfinished(self.data, offset, end)
 
     def batch_at(self, number: int, offset: int, chain: int) -> Batch | str:
         """Return the result of `decode_batch` for the whole segment."""
         batch = decode_batch(self.data, number, offset, chain)
         if batch == TOO_LONG and len(self.data) < self.size_bytes:
-            # The last payload may end with zeros.
-            self.data = self.data.ljust(self.size_bytes, b"\0")
+            # The last payload may end with the same bytes as the file.
+            rest = self.size_bytes - len(self.data)
+            self.data += filler.filler(rest) if self.ends_with_filler else bytes(rest)
             batch = decode_batch(self.data, number, offset, chain)
         return batch
 
@@ -149,6 +170,9 @@ def survey(disk: Disk, directory: str) -> Survey:
     for number in numbers:
         path = segment_path(directory, number)
         image = _image(disk, path)
+        result.filler_from[number] = image.filler_from
+        if not result.accepted:
+            result.filler_follows |= image.ends_with_filler
         header = decode_header(image.data)
         short = short or _cut_off(image, header, number, path)
         if header is not None:
@@ -159,7 +183,7 @@ def survey(disk: Disk, directory: str) -> Survey:
             _accept(result, evidence, image, header)
         else:
             _set_aside(result, evidence, image, number, blank=False)
-    result.damage = short or _judge(result, evidence)
+    result.damage = short or _judge(result, evidence) or judge_tail(result, evidence)
     return result
 
 
@@ -167,13 +191,18 @@ def _image(disk: Disk, path: str) -> _Image:
     file = disk.open(path, writable=False)
     try:
         size_bytes = end = file.size_bytes()
+        blank, filler_from = filler.filler(min(size_bytes, _SLICE_BYTES)), 0
         while end:
             start = (end - 1) // _SLICE_BYTES * _SLICE_BYTES
-            if file.read(start, end - start) != _BLANK[: end - start]:
+            piece = file.read(start, end - start)
+            if end == size_bytes and piece.endswith(b"\0"):
+                blank, filler_from = bytes(len(blank)), size_bytes
+            if not blank.startswith(piece):
+                filler_from = filler_from or start + filler.written_bytes(piece)
                 break
             end = start
-        # The last head before the zeros may itself end with zeros.
-        return _Image(file.read(0, min(end + HEAD_BYTES, size_bytes)), size_bytes)
+        # The last head may itself end with such bytes, and the place of the next one is judged.
+        return _Image(file.read(0, min(end + 2 * HEAD_BYTES, size_bytes)), size_bytes, filler_from)
     finally:
         file.close()
 
@@ -241,8 +270,11 @@ def _accept(result: Survey, evidence: _Evidence, image: _Image, header: Header) 
             if placed.frame.type == PACK:
                 packs.append(placed.frame.index)
         result.synced = max(result.synced, batch.head.synced)
+        result.filler_follows = batch.head.filler_follows
         offset, chain, count = batch.head.end, batch.chain, count + 1
     result.end, result.chain = Position(header.number, offset), chain
+    if image.is_changed_at(header.number, offset):
+        evidence.changed.append(result.end)
     torn_bytes = evidence.gather(image, header.number, offset)
     result.torn_bytes += torn_bytes
     if torn_bytes:
@@ -273,6 +305,11 @@ def replay(placed: Placed, log: Log, latest: dict[int, Frame], path: str) -> Non
 def _set_aside(
     result: Survey, evidence: _Evidence, image: _Image, number: int, *, blank: bool
 ) -> None:
+    if (header := decode_header(image.data)) is None:
+        if not filler.is_unfinished(image.data, 0, HEADER_BYTES):
+            evidence.changed.append(Position(number, 0))
+    elif not (blank or _begins(image, header)) and image.is_changed_at(number, HEADER_BYTES):
+        evidence.changed.append(Position(number, HEADER_BYTES))
     torn_bytes = evidence.gather(image, number, 0)
     is_spare = blank and torn_bytes == 0 and bool(result.accepted)
     (result.spare if is_spare else result.leftover).append(number)
@@ -294,6 +331,15 @@ def _judge(result: Survey, evidence: _Evidence) -> JournalDamaged | None:
     claim = f"{segment_path(result.directory, evidence.claim.segment)}:{evidence.claim.offset}"
     found = f"no valid record, though everything up to {claim} had been synced"
     return JournalDamaged(segment_path(result.directory, number), offset, found)
+
+
+def judge_tail(result: Survey, evidence: _Evidence) -> JournalDamaged | None:
+    """Return damage in the newest batches, which no head records: INV-TEAR-IS-NO-DAMAGE."""
+    place = next((each for each in evidence.changed if each >= result.end), None)
+    if place is None or not result.filler_follows:
+        return None
+    found = "the newest record has changed since it was written, and may have been acknowledged"
+    return JournalDamaged(segment_path(result.directory, place.segment), place.offset, found)
 
 
 def unsynced_stretches(result: Survey) -> Iterator[tuple[int, int, int]]:

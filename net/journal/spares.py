@@ -1,9 +1,9 @@
-"""Prepares segment files before they are needed: recycles dropped ones, or writes zeros.
+"""Prepares segment files before they are needed: writes filler over dropped ones, or into new ones.
 
-A segment is handed out only when its name is durable and its blocks are written, so using it costs
-one fdatasync and no metadata update. Dropped segments are removed in order, oldest first, each
-durably before the next: a crash can bring back only the newest of them, and leaves no gap. All
-work is in bounded slices (`step`), in any thread.
+A file gets the name of a segment only when its filler is durable, and is handed out when that name
+is, so using it costs one fdatasync and no metadata update. Dropped segments are removed in order,
+oldest first, each durably before the next: a crash can bring back only the newest of them, and
+leaves no gap. All work is in bounded slices (`step`), in any thread.
 """
 
 from collections import deque
@@ -11,18 +11,18 @@ from contextlib import suppress
 from threading import Lock
 
 from net.disk import Disk, DiskFull, File
-from net.journal.layout import HEADER_BYTES
+from net.journal import filler
 from net.journal.scan import segment_path
 
 _SLICE_BYTES = 1 << 20
 _WRITE_BYTES = 4096
-"""Size of one write of zeros. The kernel caches a file in blocks of the size of the write that
+"""Size of one write to a new file. The kernel caches a file in blocks of the size of the write that
 created them, and later counts a whole block as written for each small write that is synced."""
 _READY = 1
 """Segments kept ready. One is enough: writing a segment takes longer than preparing one."""
 _RECYCLED_MAX = 3
-"""Segments kept ready if they need no zeros. A full log drops two at once, while one is ready: if
-those were deleted, every byte of the journal would be written twice."""
+"""Segments kept ready if their files exist. A full log drops two at once, while one is ready, and
+overwriting a file costs less than creating one."""
 
 FILLING_SUFFIX = ".new"
 SPARING_SEGMENT_BYTES = 4 << 20
@@ -40,6 +40,7 @@ class Spares:
         self._ready: deque[tuple[int, File]] = deque()
         self._dropped: deque[int] = deque()
         self._filling: File | None = None
+        self._filling_path = f"{directory}/segment{FILLING_SUFFIX}"
         self._filled_bytes = 0
         self._starved = False
         """The disk was full: preparing waits until a segment is given back or needed at once."""
@@ -51,16 +52,15 @@ class Spares:
     @property
     def wants_step(self) -> bool:
         """Return whether there is a segment to prepare or to delete."""
-        if self._dropped:
-            return True
-        return len(self._ready) < _READY and self._wants_filling
+        return bool(self._dropped) or self._wants_filling
 
     @property
     def _wants_filling(self) -> bool:
-        return len(self._ready) < _READY and not self._starved and not self.is_sparing
+        is_due = len(self._ready) < _READY or self._filling is not None
+        return is_due and not self._starved and not self.is_sparing
 
     def adopt(self, number: int) -> None:
-        """Take over a prepared segment that was never written."""
+        """Take over a prepared segment that holds only filler."""
         path = segment_path(self._directory, number)
         if self._disk.size_bytes(path) == self.segment_bytes:
             self._ready.append((number, self._disk.open(path)))
@@ -86,38 +86,29 @@ class Spares:
         with self._lock:
             self._starved = False
             while not self._ready:
-                if self._dropped:
-                    self._recycle(self._dropped[0], keep=True)
-                    self._dropped.popleft()
+                if self._dropped and self._filling is None:
+                    self._recycle(keep=self._is_reusable())
                 else:
                     self._fill()
             return self._ready.popleft()
 
     def recycle_all(self) -> None:
-        """Recycle or delete all segments that were given back, now."""
+        """Delete all segments that were given back, now: writing filler would take too long."""
         with self._lock:
-            while self._dropped:
-                self._recycle(self._dropped[0], keep=not self.is_sparing)
-                self._dropped.popleft()
+            self._delete_unprepared()
 
     def delete_all(self) -> None:
-        """Delete all prepared and dropped segments: they still hold what was written to them."""
+        """Delete all prepared and dropped segments."""
         with self._lock:
             while self._ready:
                 number, file = self._ready.popleft()
                 file.close()
                 self._dropped.append(number)
-            while self._dropped:
-                self._recycle(self._dropped[0], keep=False)
-                self._dropped.popleft()
+            self._delete_unprepared()
 
     def erase_keys(self) -> None:
-        """Overwrite the headers of recycled segments: no key opens their old content then."""
+        """Leave no unused file with the key of a dropped segment. Prepared ones have none."""
         self.recycle_all()
-        with self._lock:
-            for _, file in self._ready:
-                file.write(0, bytes(HEADER_BYTES))
-                file.datasync()
 
     def close(self) -> None:
         with self._lock:
@@ -128,52 +119,65 @@ class Spares:
                 self._filling = None
 
     def _step(self) -> None:
-        if self._dropped:
-            self._recycle(self._dropped[0], keep=not self.is_sparing)
-            self._dropped.popleft()
-        elif self._wants_filling:
+        if self._dropped and (self.is_sparing or not self._is_reusable()):
+            self._recycle(keep=False)
+        elif self._dropped or self._wants_filling:
+            if self._dropped and self._filling is None:
+                self._recycle(keep=True)
             self._fill()
 
-    def _recycle(self, number: int, *, keep: bool) -> None:
-        """Give the file a new number, so that its old content does not verify, or delete it."""
-        path = segment_path(self._directory, number)
-        fits = self._disk.size_bytes(path) == self.segment_bytes
-        if not keep or not fits or len(self._ready) >= _RECYCLED_MAX:
+    def _is_reusable(self) -> bool:
+        """Whether the oldest dropped segment is needed, and has the right size."""
+        size_bytes = self._disk.size_bytes(segment_path(self._directory, self._dropped[0]))
+        count = len(self._ready) + len(self._dropped) + (self._filling is not None)
+        return size_bytes == self.segment_bytes and count <= _RECYCLED_MAX
+
+    def _recycle(self, *, keep: bool) -> None:
+        """Make the oldest dropped segment the file that is filled next, or delete it."""
+        path = segment_path(self._directory, self._dropped[0])
+        if keep:
+            self._disk.rename(path, self._filling_path)
+        else:
             self._disk.unlink(path)
-            self._disk.sync_directory(self._directory)
-            return
-        renewed = self._new_number()
-        self._disk.rename(path, segment_path(self._directory, renewed))
         self._disk.sync_directory(self._directory)
-        self._ready.append((renewed, self._disk.open(segment_path(self._directory, renewed))))
+        if keep:
+            self._filling, self._filled_bytes = self._disk.open(self._filling_path), 0
+        self._dropped.popleft()
+
+    def _delete_unprepared(self) -> None:
+        self._delete_filling()
+        while self._dropped:
+            self._recycle(keep=False)
+
+    def _delete_filling(self) -> None:
+        if self._filling is not None:
+            self._filling.close()
+            self._filling = None
+            self._disk.unlink(self._filling_path)
+            self._disk.sync_directory(self._directory)
 
     def _fill(self) -> None:
-        """Write one slice of zeros, synced: many dirty pages would delay the log's fdatasync."""
-        path = f"{self._directory}/segment{FILLING_SUFFIX}"
+        """Write one slice of filler, synced: many dirty pages would delay the log's fdatasync."""
         if self._filling is None:
-            self._filling = self._disk.create(path)
-            self._filled_bytes = 0
-        goal_bytes = self.segment_bytes
+            self._filling, self._filled_bytes = self._disk.create(self._filling_path), 0
+        file, goal_bytes = self._filling, self.segment_bytes
+        size_bytes = file.size_bytes()
         if self.is_sparing:
-            goal_bytes = min(goal_bytes, max(self._filled_bytes, SPARING_SEGMENT_BYTES))
-        slice_bytes = min(_SLICE_BYTES, goal_bytes - self._filled_bytes)
+            goal_bytes = min(goal_bytes, max(size_bytes, SPARING_SEGMENT_BYTES))
+        end = min(self._filled_bytes + _SLICE_BYTES, goal_bytes)
+        write_bytes = _SLICE_BYTES if end <= size_bytes else _WRITE_BYTES
         try:
-            end = self._filled_bytes + slice_bytes
-            for offset in range(self._filled_bytes, end, _WRITE_BYTES):
-                self._filling.write(offset, bytes(min(_WRITE_BYTES, end - offset)))
+            filler.fill(file, self._filled_bytes, end, write_bytes)
         except DiskFull:
-            self._filling.close()
-            self._filling = None
             self._starved = True
-            self._disk.unlink(path)
+            self._delete_filling()
             raise
-        self._filling.datasync()
-        self._filled_bytes += slice_bytes
-        if self._filled_bytes >= goal_bytes:
-            self._filling.close()
+        self._filled_bytes = end
+        if end == goal_bytes:
+            file.close()
             self._filling = None
             number = self._new_number()
-            self._disk.rename(path, segment_path(self._directory, number))
+            self._disk.rename(self._filling_path, segment_path(self._directory, number))
             self._disk.sync_directory(self._directory)
             self._ready.append((number, self._disk.open(segment_path(self._directory, number))))
 

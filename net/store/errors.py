@@ -28,6 +28,10 @@ class StoreCutShort(StoreDamaged):
     """The file of a store lacks its last pages."""
 
 
+class StoreMissing(StoreError):
+    """The file of the store's generation does not exist."""
+
+
 class StoreHeld(Exception):
     """Another process holds the write lock of the file; nothing was written.
 

@@ -6,7 +6,7 @@ from contextlib import closing
 import apsw
 
 from net.disk import Disk
-from net.store import connection, content, meta
+from net.store import connection, content, meta, schema
 from net.store.batch import Identity
 from net.store.encrypted_disk import vfs_for
 from net.store.errors import StoreDamaged, StoreError, disk_errors
@@ -24,6 +24,27 @@ def has_bad_page(disk: Disk, path: str) -> bool:
         except StoreDamaged:
             return True
     return False
+
+
+def is_damaged(disk: Disk, path: str) -> bool:
+    """Whether the device returns something else than a store. Raises OSError.
+
+    A page of zeros passes its checksum, and a missing one has none: SQLite's check of the structure
+    finds those. A newer cipher or schema is no damage.
+    """
+    try:
+        if has_bad_page(disk, path):
+            return True
+    except StoreError:
+        return False
+    try:
+        with disk_errors(path), closing(connection.reader(path, vfs_for(disk, path))) as database:
+            if schema.schema_version(database) != schema.SCHEMA_VERSION:
+                return False
+            meta.read(database)
+            return list(database.run("PRAGMA quick_check(1)")) != [("ok",)]
+    except (StoreError, apsw.SQLError):
+        return True
 
 
 def owner_of(

@@ -58,6 +58,7 @@ from net.store.errors import (
     StoreDamaged,
     StoreError,
     StoreHeld,
+    StoreMissing,
     disk_errors,
     unless_closed,
 )
@@ -189,7 +190,7 @@ class Store:
         """
         path = files.state_path(directory, generation)
         if not disk.exists(path):
-            raise StoreError(f"{path} is missing: restore a snapshot into a new directory")
+            raise StoreMissing(f"{path} is missing: restore a snapshot into a new directory")
         sealed = moved.seal_again(disk, path, state) if vfs is None else 0
         with disk_errors(path):
             database = connection.writer(path, vfs=vfs)

@@ -11,6 +11,7 @@ INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied ind
 """
 
 import gc
+import re
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
@@ -76,7 +77,10 @@ from server.directory.encryption import (
 from server.directory.heap_pages import fetched_ahead
 from server.directory.identity import cluster_id
 from server.directory.incarnation import began_alone, configured_for, founding_index, identify
-from server.directory.refusals import RefusedToStartError as RefusedToStartError
+from server.directory.refusals import (
+    DamagedDirectoryError,
+    RefusedToStartError as RefusedToStartError,
+)
 
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 """Creates the engine of a member from its ID and the content of its journal."""
@@ -84,6 +88,8 @@ Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 REJOINING = "rejoining"
 TRIAL = "room.new"
 """Name of the file that is written and deleted to check whether a full disk has space again."""
+_OTHER_FORMAT = re.compile(rf"trine[a-z ,]* (?!{FORMAT}\b)\d|{FORMAT_TEXT.strip()}, [ -~]+\n")
+"""What another build may write into the file `format`: another number, or other words behind it."""
 SCANNED_BYTES_MIN = 32 << 20
 """A smaller store is read without a thread."""
 CHUNK_ROWS = 256
@@ -377,10 +383,15 @@ def _check_format(where: Directory) -> None:
                 f"{where.data} is encrypted: give --encryption-key-file or "
                 "--encryption-key-command, or make it plain with trine encryption decrypt"
             )
-        if text not in ("", FORMAT_TEXT):
+        if _OTHER_FORMAT.match(text):
             raise RefusedToStartError(
                 f"{path} says {text.strip()!r}; this build reads format {FORMAT}: "
                 "use the build that wrote it, or restore a snapshot into a new directory"
+            )
+        if text not in ("", FORMAT_TEXT):
+            raise DamagedDirectoryError(
+                f"{path} is damaged, and names no format: check the disk; if no newer build has "
+                "run here, delete this file"
             )
     if has_keys:
         mark_encrypted(disk, where.data, where.journal)
@@ -445,11 +456,11 @@ def _check_journal_covers_store(journal: Journal, store: Store) -> None:
         journal.append([mark.frame()])
         journal.sync()
     elif journal.last_index < index or journal.first_index > index + 1:
-        raise RefusedToStartError(
+        raise DamagedDirectoryError(
             f"INV-LOG-COVERS-STATE: the store is at index {index}, the journal holds "
-            f"{journal.first_index} to {journal.last_index}: files of two directories were "
-            "mixed, or the journal was deleted. If the member ran with another --wal-dir, give "
-            "that one, and see that its disk is mounted; else restore a snapshot into a new "
+            f"{journal.first_index} to {journal.last_index}: the journal was deleted or has lost "
+            "records, or one of the two is an old copy. If the member ran with another --wal-dir, "
+            "give that one, and see that its disk is mounted; else restore a snapshot into a new "
             "directory"
         )
 

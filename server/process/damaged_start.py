@@ -1,9 +1,10 @@
 """Decides whether a start has failed for damage, and lets such a member rejoin its cluster.
 
-    damage        durable bytes are wrong, as a second reading from the device confirms; or all
-                  pages are whole, and the rows contradict each other or their hash
-    not damage    a missing key, file or right, a newer format, a failed read, a full disk,
-                  and a journal and a store that do not belong together
+    damage        durable bytes are wrong or unreadable, as a second reading from the device
+                  confirms; the store or a part of the journal is missing; or all pages are whole,
+                  and the rows contradict each other or their hash
+    not damage    a missing key or right, a newer format, a read that fails once, a full disk,
+                  and a journal and a store of two directories
 
 The member then runs on new files, beside the damaged ones, until a leader has accepted it and sent
 the data (`server.directory.rejoining`). Without a quorum of other voters it waits, and the damaged
@@ -11,6 +12,7 @@ files stay where they are. A member without another voter refuses to start: no l
 accept it.
 """
 
+from collections.abc import Sequence
 from contextlib import closing
 
 from attrs import define, field
@@ -21,16 +23,21 @@ from net.disk import drop_cached
 from net.journal import JournalDamaged
 from net.journal.scan import segment_numbers, segment_path, survey
 from net.observe.telemetry import Logger
+from net.peers import known_members
 from net.store import files, salvage
+from net.store.batch import Identity
 from net.store.connection import is_real
 from net.store.encrypted_disk import plain_of
-from net.store.errors import StoreCutShort, StoreDamaged
+from net.store.errors import StoreCutShort, StoreDamaged, StoreError, StoreMissing, is_unreadable
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
 from server.directory.opening import Directory
+from server.directory.refusals import DamagedDirectoryError
 from server.directory.rejoining import Rejoin, rejoin
 from server.process.departures import Restart
 from server.process.peering import has_peers
+
+_READ_BYTES = 1 << 20
 
 
 @define(eq=False, repr=False)
@@ -48,6 +55,8 @@ class DamagedStarts:
         Blocks. Raises OSError.
         """
         if self._has_rejoined or not (has_peers(config) and config.replaces_directories):
+            return None
+        if isinstance(fault, OSError) and not is_unreadable(fault):
             return None
         lock = where.disk.lock(f"{where.data}/LOCK")
         try:
@@ -70,15 +79,20 @@ class DamagedStarts:
 
 def is_damage(fault: Exception, where: Directory) -> bool:
     """Whether a start has failed for permanent damage, not a passing error. Raises OSError."""
+    is_certain = isinstance(fault, DamagedDirectoryError | StoreCutShort | StoreMissing)
+    if is_certain or isinstance(fault.__cause__, BrokenStateError):
+        return True
     if isinstance(fault, JournalDamaged):
         return _is_journal_damaged(where)
-    if isinstance(fault, StoreCutShort) or isinstance(fault.__cause__, BrokenStateError):
-        return True
-    if not isinstance(fault, StoreDamaged):
-        return False
+    if isinstance(fault, OSError):
+        return is_unreadable(fault) and any(_has_bad_sector(where, each) for each in _files(where))
+    if not is_real(where.vfs):
+        return isinstance(fault, StoreDamaged)
     # SQLite reports a failed read as corruption too. A simulated VFS does not.
     named = [path for path in _stores(where) if path in str(fault)]
-    return not is_real(where.vfs) or any(salvage.has_bad_page(where.disk, each) for each in named)
+    return isinstance(fault, StoreError) and any(
+        _has_bad_sector(where, each) or salvage.is_damaged(where.disk, each) for each in named
+    )
 
 
 def _cluster_of(config: Config, where: Directory) -> Joined | None:
@@ -97,7 +111,7 @@ def _stored_cluster(where: Directory) -> Joined | None:
 
     The ids come from the oldest generation: a received snapshot starts with its sender's ids.
     """
-    stores = [salvage.owner_of(where.disk, path, where.vfs) for path in _stores(where)]
+    stores = [_owner_of(where, path) for path in _stores(where)]
     if not stores or stores[-1] is None:
         return None
     identity = stores[-1][0]
@@ -117,6 +131,15 @@ def _stored_cluster(where: Directory) -> Joined | None:
     return None
 
 
+def _owner_of(where: Directory, path: str) -> tuple[Identity, Sequence[tuple[int, bytes]]] | None:
+    try:
+        return salvage.owner_of(where.disk, path, where.vfs)
+    except OSError as error:
+        if not is_unreadable(error):
+            raise
+        return None
+
+
 def _has_other_voter(joined: Joined) -> bool:
     """Whether this member still belongs to its cluster, and another one can lead it."""
     ids = [each.id for each in joined.members]
@@ -133,6 +156,27 @@ def _is_journal_damaged(where: Directory) -> bool:
         return survey(disk, where.journal).damage is not None
     except JournalDamaged:
         return True
+
+
+def _has_bad_sector(where: Directory, path: str) -> bool:
+    """Whether the device fails again when a file is read. A file that is gone has none."""
+    try:
+        with closing(plain_of(where.disk).open(path, writable=False)) as file:
+            drop_cached(file)
+            for offset in range(0, file.size_bytes(), _READ_BYTES):
+                file.read(offset, _READ_BYTES)
+    except OSError as error:
+        return is_unreadable(error)
+    return False
+
+
+def _files(where: Directory) -> list[str]:
+    """Return the files that a start reads: the error of a read does not name its file."""
+    disk = where.disk
+    names = filter(files.is_of_a_generation, disk.list_directory(where.data))
+    numbers = segment_numbers(disk, where.journal) if disk.exists(where.journal) else []
+    paths = [f"{where.data}/{name}" for name in (*names, known_members.NAME)]
+    return paths + [segment_path(where.journal, each) for each in numbers]
 
 
 def _stores(where: Directory) -> list[str]:

@@ -116,7 +116,7 @@ async def _run(
     try:
         opened = platform.open(config, _node_config(config, platform), metrics, log)
         _require_own(config, opened)
-    except (JournalDamaged, StoreError, RefusedToStartError) as fault:
+    except (JournalDamaged, StoreError, RefusedToStartError, OSError) as fault:
         sockets.close()
         if (repair := damaged.restart_after(fault, config, platform.directory(config))) is None:
             raise

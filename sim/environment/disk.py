@@ -19,6 +19,7 @@ import attrs
 from net.disk import Bytes, DiskFull, DiskLocked
 from sim.environment.platter import (
     PAGE_BYTES,
+    SECTOR_BYTES,
     Inode,
     Names,
     Survival,
@@ -100,6 +101,8 @@ class SimFile:
         self._disk.begin("write", self.path)
         owned = offset if self._disk.faults.copies_on_write else len(self._inode.live)
         fitting = self._disk.fitting_bytes(owned, offset + len(data))
+        if fitting < min(offset + len(data), len(self._inode.live)):
+            fitting -= fitting % SECTOR_BYTES  # Copy on write allocates whole blocks.
         kept = bytes(data)[: max(0, fitting - offset)]
         overwrite(self._inode.live, offset, kept)
         if self._inode.rotten:

@@ -45,6 +45,7 @@ class Lasting:
             "disk_hangs": self._hang,
             "slow_jobs": self._slow_jobs,
             "live_rot": self._rot,
+            "journal_damaged": self._damage_journal,
             "stop": self._stop,
             "volumes_missing": self._unmount,
             "first_copy_put_back": self._copy_the_first,
@@ -101,6 +102,14 @@ class Lasting:
             return False
         place, bit = given.number("at_permille"), given.number("bit")
         done = files.rot(member, given.word("file"), at_permille=place, bit=bit)
+        return done and self._happened([member])
+
+    def _damage_journal(self) -> bool:
+        cluster, given, member = self._cluster, self._given, self._given.member()
+        if cluster.is_up(member):
+            return False
+        place = given.number("back_permille")
+        done = cluster.damage(member, given.word("how"), "journal", at_permille=place, bit=0)
         return done and self._happened([member])
 
     def _stop(self) -> bool:

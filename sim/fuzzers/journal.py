@@ -1,8 +1,8 @@
 """The journal: it keeps what was synced, through power losses, I/O errors, full disks and new keys.
 
 A start leaves nothing that a power loss could take back. After an I/O error the journal refuses all
-calls. Damage to a closed journal is refused, unless it changes nothing. No file stays open, and no
-segment is kept without need.
+calls. Damage, also to the newest batch, is refused, unless it changes nothing. No file stays
+open, and no segment is kept without need.
 """
 
 from collections.abc import Callable, Sequence
@@ -196,10 +196,8 @@ class JournalFuzzer(DiskFuzzer):
         same("trine check", last.text, f"the journal ends here; it holds {held}")
         same("findings", [each.is_damage for each in segments], [False] * len(found.reports))
         for report in found.reports[-3:]:
-            # What no later batch records as synced looks like a torn write.
-            end = found.synced.offset if report.number == found.synced.segment else report.end
-            if report.used and report.number <= found.synced.segment:
-                self._damage(scan.segment_path(_DIRECTORY, report.number), end)
+            if report.used:
+                self._damage(scan.segment_path(_DIRECTORY, report.number), report.end)
         self._spoil_newest(found.end.segment)
         self.crash()
 
@@ -247,6 +245,7 @@ class JournalFuzzer(DiskFuzzer):
             return cursor.offset
 
         same("verified bytes", verified(), end.offset)
+        self._damage(path, end.offset)
         first_frame = layout.HEADER_BYTES + layout.HEAD_BYTES
         disk.flip_bit(path, self.pick(9, layout.HEADER_BYTES + 9, first_frame + 9), 0)
         with suppress(JournalDamaged):

@@ -184,6 +184,32 @@ def _rot(chance: Random, options: Options) -> Iterator[Item]:
     yield _fault(options.duration_ms - 500, "crash_all", down_ms=100, apart_ms=1, survival="all")
 
 
+def _last_writes(chance: Random, options: Options) -> Iterator[Item]:
+    """One member is down. The others lose power amid writes, and must go on without it.
+
+    Then they crash after a write that only they have, and one of their journals is damaged. That
+    member starts with the one that lacks the write; the one with the sound copy comes last.
+    """
+    away, harmed, sound = chance.sample(range(3), 3)
+    due_ms, last_ms = _UP_MS + 12_000, _UP_MS + 17_500
+    yield _fault(_UP_MS, "crash", member=away, down_ms=last_ms + 500 - _UP_MS, survival="all")
+    yield _fault(_UP_MS, "snapshot", member=harmed)
+    for torn_ms in range(_UP_MS + 3_000, due_ms, 3_000):
+        yield _put(torn_ms, "t" * chance.randint(600, 6_000), member=sound)
+        for member in (harmed, sound):
+            yield _fault(torn_ms - 10, "slow_disk", member=member, operation_ms=200, ms=100)
+            yield _fault(torn_ms + 50, "crash", member=member, down_ms=100, survival="subset")
+    yield _load(due_ms, 5_000, every_ms=80)
+    yield _fault(due_ms, "progress_due", ms=5_500)
+    yield _put(last_ms, "l" * chance.choice((10, 1_000, 3_000)), member=sound)
+    crash_ms = last_ms + chance.choice((30, 45, 300))
+    for member, down_ms in ((harmed, 500), (sound, 4_500)):
+        survival = chance.choice(("all", "none", "subset"))
+        yield _fault(crash_ms, "crash", member=member, down_ms=down_ms, survival=survival)
+    how, back = chance.choice(("bit", "zeros", "noise")), chance.randint(100, 1_000)
+    yield _fault(crash_ms + 50, "journal_damaged", member=harmed, how=how, back_permille=back)
+
+
 def _idle_entries(chance: Random, options: Options) -> Iterator[Item]:
     """Clients send many large writes that fail, so that the log grows and the store does not."""
     args: dict[str, Json] = {
@@ -197,8 +223,8 @@ def _load(time_ms: int, ms: int, *, every_ms: int) -> Item:
     return Item(time_ms, "client", 0, "steady.load", {"ms": ms, "every_ms": every_ms, APART: True})
 
 
-def _put(time_ms: int, value: str) -> Item:
-    args: dict[str, Json] = {"op": to_json(Put("steady/0", value)), "member": 0, APART: True}
+def _put(time_ms: int, value: str, member: int = 0) -> Item:
+    args: dict[str, Json] = {"op": to_json(Put("steady/0", value)), "member": member, APART: True}
     return Item(time_ms, "client", 0, "script.ask", args)
 
 
@@ -246,6 +272,11 @@ SCENARIOS: Final[Mapping[str, Scenario]] = {
     ),
     "rot": Scenario(
         _rot, {"members": (3,), "duration_ms": (14_000,), "verify_ms": (2_000,)}, tiers=(2,)
+    ),
+    "last_writes": Scenario(
+        _last_writes,
+        {"members": (3,), "duration_ms": (41_000,), "link_ms": (1,), "operations": (0, 10)},
+        tiers=(2,),
     ),
     "idle_entries": Scenario(
         _idle_entries,

@@ -40,10 +40,10 @@ _INLINE_PERCENT: Final = (0, 50, 50, 100)
 _QUOTAS: Final = (8_000, 20_000, 50_000)
 _TURNS: Final = (
     "lossy_links", "majority_lost", "growth", "failed_starts", "old_only_voter", "hanging_disk",
-    "lossy_links", "all_stop", "slow_snapshots", "rot", "idle_entries",
+    "lossy_links", "all_stop", "slow_snapshots", "rot", "idle_entries", "last_writes",
 )  # fmt: skip
 """The scenarios in the order in which a batch draws them. Twice the one that depends on luck."""
-_PERIOD: Final = 2 * len(_TURNS) + 1
+_PERIOD: Final = 2 * len(_TURNS) - 1
 """A prime, since other limits of a run depend on remainders of its seed too."""
 _WHOLE_EVERY: Final = 7
 """One in so many seeds runs whole members, beside those whose scenario needs them."""
@@ -65,7 +65,8 @@ def with_drawn_scenario(seed: int, given: Mapping[str, Json], *, tier: int) -> d
 def _scenario_of(seed: int, given: Mapping[str, Json]) -> str:
     """Most options rule scenarios out, since they choose their own."""
     is_free = given.keys() <= {"engine", "fuzzers", "key_rotation_ms"}
-    turn, is_turn = divmod(seed % _PERIOD, 2)
+    turn, is_odd = divmod(seed % _PERIOD, 2)
+    is_turn = is_odd or turn == len(_TURNS) - 1
     is_drawn = is_turn and is_free and given.get("engine", "raft") in RAFT_ENGINES
     return _TURNS[turn] if is_drawn else ""
 

@@ -236,6 +236,11 @@ SCENARIO_FAULTS: Final = (
     FaultKind("live_rot", SCENARIO, "world",
          (_MEMBER, _FILE, Argument("at_permille", "number"), Argument("bit", "number")),
          "one bit flips in a file of the running member, which must go on and repair it"),
+    FaultKind("journal_damaged", SCENARIO, "world",
+         (_MEMBER, Argument("how", "word", ("bit", "zeros", "noise")),
+          Argument("back_permille", "number")),
+         "a bit or a sector changes in the journal of a member that is down: at 0 its newest "
+         "byte, at 1000 its oldest, on a logarithmic scale"),
     FaultKind("stop", SCENARIO, "world", (_MEMBER, _DOWN),
          "the member is asked to shut down, and is started again"),
     FaultKind("volumes_missing", SCENARIO, "world", (_SIDE, _DOWN, _MS),

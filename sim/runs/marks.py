@@ -157,6 +157,7 @@ _DISKS: Final = tuple(
 )  # fmt: skip
 """Disk faults that an operation of a member ran into."""
 
+_WHOLE_ONLY: Final = ("live_rot", "journal_damaged", "stop")
 _FILES_ONLY: Final = ("bit_rot", "truncate", *(kind.name for kind in WHOLE_MEMBER_FAULTS))
 """Faults that need files, which tier 1 does not have."""
 
@@ -173,7 +174,7 @@ _MEMBERS: Final = (
     Mark("member demoted", "a voter became a stand-by or a spare", ("INV-CHANGE-FITS",)),
     *(Mark(f"fault {kind.name}", kind.meaning) for kind in (*ROLE_FAULTS, ELECTION_FAULTS[0])),
     *(
-        Mark(f"fault {kind.name}", kind.meaning, tier=2 if kind.name in ("live_rot", "stop") else 1)
+        Mark(f"fault {kind.name}", kind.meaning, tier=2 if kind.name in _WHOLE_ONLY else 1)
         for kind in (*LINK_FAULTS, *SCENARIO_FAULTS)
     ),
     Mark("member whole again", "a member that lost its disk has its log and vote again",

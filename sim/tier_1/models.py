@@ -200,6 +200,9 @@ class JournalModel:
         """Return the durable packs from `first` to `last`, at least one."""
         return self.read_some(first, last, 1 << 62)
 
+    def seal(self) -> None:
+        """Do nothing: a seal only helps to find damage, which this model does not have."""
+
     def may_grow(self) -> bool:
         """Whether the disk has room."""
         return not self.is_full

@@ -20,6 +20,7 @@ from core.model.ids import Index, Term
 from core.model.members import Member
 from net.encryption.cipher import OVERHEAD_BYTES
 from net.journal import PACK, Frame, Journal
+from net.journal.filler import written_bytes
 from net.journal.layout import decode_frame, frame_bytes
 from net.journal.scan import segment_path
 from net.observe.telemetry import INFO, Logger, Sink
@@ -33,7 +34,7 @@ from server.process.platform import Running
 from sim.consensus.engines import kind_without_mesh
 from sim.environment.disk import PowerLost, SimDisk
 from sim.environment.network import Network
-from sim.environment.platter import Survival
+from sim.environment.platter import SECTOR_BYTES, Survival
 from sim.environment.streams import End, StreamSockets
 from sim.environment.vfs import SimVfs
 from sim.environment.wires import Wires
@@ -126,12 +127,10 @@ class Machine:
     files_of: "Machine | None" = field(default=None, init=False, repr=False)
     """The machine whose data directory is on this disk, if it is another one."""
     is_refused: bool = False
-    """Whether the last life ended by itself before it served, or was ended because of the
-    damage."""
+    """Whether the last life ended by itself before it served, or on a damaged disk."""
     _last_index: int = 0
-    """The last index of the journal when the last serving life ended."""
     _held_index: int = 0
-    """The same from before a damage, until the member has shown that it still has all of it."""
+    """Not used, nor is the one before: they keep the constructor's parameters of 0.2.0."""
     _survival: Survival | None = None
     _scope: trio.CancelScope | None = None
     _starts: bool = False
@@ -164,6 +163,11 @@ class Machine:
         return self.is_damaged and self.is_refused
 
     @property
+    def is_repairing(self) -> bool:
+        """Whether its disk was damaged and the member runs on new files, so it is not ready."""
+        return self.is_damaged and self._journal_directory.endswith(REJOINING)
+
+    @property
     def serves(self) -> bool:
         """Whether the member has reached its first turn."""
         return self.running is not None and self.is_up
@@ -189,8 +193,6 @@ class Machine:
         assert self.ground is not None, "no life is under way"
         assert self._scope is not None, "no life is under way"
         self.world.note(CRASH, self.number, survival)
-        if self.running is not None:
-            self._last_index = self.running.opened.driver.journal.last_index
         self._survival = survival
         self.ground.is_dead = True
         self.disk.power_off()
@@ -255,11 +257,10 @@ class Machine:
             self.ground.pause(on=self.holds > 0)
 
     def damage(self, what: str, file: str, *, at_permille: int, bit: int) -> bool:
-        """Flip a bit of a durable file, or truncate it. The member must be down."""
+        """Change bytes of a durable file, or truncate it. The member must be down."""
         paths = [path for path in self.disk.paths() if path.endswith(SUFFIXES[file])]
         if not any(self.disk.image(path) for path in paths):
             return False
-        self._held_index = max(self._held_index, self._last_index)
         if self._scope is not None:
             # The last life was ended a moment ago and has not cleaned up yet.
             self.is_damaged = True
@@ -278,8 +279,27 @@ class Machine:
         self.is_damaged = True
         if what == "bit_rot":
             self.disk.flip_bit(path, offset, bit % 8)
-        else:
+        elif what == "truncate":
             self.disk.cut_silently(path, offset)
+        else:
+            self._spoil(what, *self._written_place(paths, at_permille))
+
+    def _written_place(self, paths: list[str], at_permille: int) -> tuple[str, int]:
+        """Return a written byte of the journal: 0 is the newest, and the scale is logarithmic."""
+        sizes = [written_bytes(self.disk.image(path)) for path in paths]
+        offset = sum(sizes) - round(sum(sizes) ** (at_permille % 1001 / 1000))
+        for path, size_bytes in zip(paths, sizes, strict=True):
+            if 0 <= offset < size_bytes:
+                return path, offset
+            offset -= size_bytes
+        return paths[0], 0
+
+    def _spoil(self, how: str, path: str, offset: int) -> None:
+        if how == "bit":
+            self.disk.flip_bit(path, offset, offset % 8)
+        else:
+            make = bytes if how == "zeros" else self.disk.chance.randbytes
+            self.disk.damage(path, offset - offset % SECTOR_BYTES, make(SECTOR_BYTES))
 
     # Changes of its data directory.
 
@@ -303,20 +323,19 @@ class Machine:
         self.has_files = bool(files)
         self.journal = self.files_of = None
         self.is_damaged = self.is_refused = self.is_mixed = False
-        self._last_index = self._held_index = 0
         return True
 
     def exchange_files(self, other: "Machine") -> None:
         """Exchange all files with another machine. Their damage moves with them."""
         moves = [
-            (to, of.files(), of.files_of or of, of.journal, of.is_damaged, of._held_index)
+            (to, of.files(), of.files_of or of, of.journal, of.is_damaged)
             for to, of in ((self, other), (other, self))
         ]
-        for to, files, owner, journal, is_damaged, held_index in moves:
+        for to, files, owner, journal, is_damaged in moves:
             is_changed = to.change_files(files)
             assert is_changed, "the files of a running member were exchanged"
             to.files_of = None if owner is to else owner
-            to.journal, to.is_damaged, to._held_index = journal, is_damaged, held_index
+            to.journal, to.is_damaged = journal, is_damaged
 
     @property
     def partner(self) -> "Machine":
@@ -341,15 +360,6 @@ class Machine:
         applied = running.opened.driver.node.state.applied_index
         self.world.note(START, self.number, self.lives, applied)
         self.surroundings.began(self, running)
-        if running.opened.driver.journal.last_index >= self._held_index:
-            self._held_index = 0
-        else:
-            # Damage to the last records looks like a torn write, so the member has lost
-            # acknowledged entries without noticing. An operator who damaged the disk would know,
-            # and keep the member down.
-            self.world.mark("damage taken for a torn write")
-            self.end("all")
-            self.is_refused = True
 
     def rested(self) -> None:
         """Called when the member has nothing to do now. Records its state if that has changed."""
@@ -455,6 +465,10 @@ class Machine:
             self.world.mark("encryption key rotated")
         if "encrypted a plain data directory" in line:
             self.world.mark("plain directory encrypted")
+        if "removed an unfinished" in line:
+            self.world.mark("torn write removed")
+        if "the files of this member are damaged" in line:
+            self.world.mark("damage found at a start")
         if "trine recover" in line:
             self.world.mark("recovery was named")
         if LOG_LINE in line and not self.internal_error:

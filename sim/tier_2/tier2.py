@@ -159,10 +159,18 @@ class Tier2Cluster(Disks, Directories2):
         return self.endpoint.watch(self._stand_in(member), spec, sink)
 
     def _stand_in(self, member: int) -> int:
-        """Return the next member that is not down for good because of a damaged disk."""
+        """Return the next member that is not down for good because of a damaged disk.
+
+        Once the faults have ended, clients also avoid one that still gets its data anew.
+        """
         wanted = self.provision.turn_to(member)
         others = sorted(self.provision.voters(), key=lambda number: (number - wanted) % self.size)
-        return next((each for each in (wanted, *others) if not self.machines[each].is_lost), wanted)
+        is_late = self.world.now_us >= self.provision.rest_us
+        for each in (wanted, *others):
+            machine = self.machines[each]
+            if not (machine.is_lost or (is_late and machine.is_repairing)):
+                return each
+        return wanted
 
     # Members.
 

@@ -17,7 +17,7 @@ from core.mvcc.state import State
 from core.node import NodeConfig
 from net.disk import RealDisk
 from net.journal import JournalDamaged, JournalUnreadable
-from net.journal.scan import segment_numbers, segment_path, survey
+from net.journal.scan import segment_path, survey
 from net.observe.metrics import Metrics
 from net.observe.telemetry import Logger, Sink
 from net.store.errors import StoreError
@@ -45,7 +45,7 @@ def flipped_journal(seed: int, *, clean: bool) -> str:
             world.modes = ("none", "all")
             world.crash()
         disk, chance = world.disk, world.chance
-        places = _places(disk, whole=clean)
+        places = _places(disk)
         if not places:
             return "started"
         path, end = chance.choice(places)
@@ -66,23 +66,11 @@ def flipped_journal(seed: int, *, clean: bool) -> str:
         world.end()
 
 
-def _places(disk: SimDisk, *, whole: bool) -> list[tuple[str, int]]:
-    """Return segments, each with the offset below which it is to be damaged.
-
-    Above the recorded end of what was synced, damage looks like a torn tail: the case that
-    docs/decisions/0006 leaves open. After a clean stop the store holds all, so nothing can get
-    lost.
-    """
+def _places(disk: SimDisk) -> list[tuple[str, int]]:
+    """Return the segments in use, each with the end of its last batch."""
     journal = f"{DATA}/journal"
-    synced = survey(disk, journal).synced
-    places: list[tuple[str, int]] = []
-    for number in segment_numbers(disk, journal):
-        path = segment_path(journal, number)
-        if whole or number < synced.segment:
-            places.append((path, len(disk.image(path))))
-        elif number == synced.segment:
-            places.append((path, synced.offset))
-    return places
+    reports = survey(disk, journal).reports
+    return [(segment_path(journal, each.number), each.end) for each in reports if each.used]
 
 
 def flipped_journals(seeds: range) -> list[str]:

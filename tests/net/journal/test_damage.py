@@ -1,4 +1,4 @@
-"""Damage before the recorded synced end is an error; after it, it is a torn tail."""
+"""Damage anywhere in a journal is an error."""
 
 from random import Random
 
@@ -63,11 +63,11 @@ def test_no_flipped_bit_is_ever_believed_or_cuts_what_a_clean_stop_left(number: 
     assert found["refused"] > 0.5 * sum(found.values())
 
 
-def test_a_flipped_bit_in_the_very_last_batch_cuts_that_batch_only() -> None:
+def test_a_flipped_bit_in_the_very_last_batch_is_refused() -> None:
     end = ends(closed=False)
     last_batch = 56 + 28 + 300
     found = flips(path(3), closed=False, start=end - last_batch, end=end, step=3)
-    assert set(found) == {"cut"}
+    assert set(found) == {"refused"}
     before = flips(path(3), closed=False, start=HEADER_BYTES, end=end - last_batch - 8, step=31)
     assert set(before) <= {"refused", "whole"}
 
@@ -77,7 +77,7 @@ def test_a_flipped_bit_in_the_very_last_batch_cuts_that_batch_only() -> None:
 def test_no_flipped_byte_anywhere_is_ever_believed(number: int) -> None:
     for closed in (True, False):
         found = flips(path(number), closed=closed, start=0, end=4096, step=1)
-        assert "WRONG" not in found
+        assert set(found) <= {"refused", "whole"}
 
 
 def ends(*, closed: bool) -> int:

@@ -7,6 +7,7 @@ import pytest
 
 from core.model.ids import Index
 from net.journal import JournalDamaged
+from net.journal.filler import WORD, filler
 from net.journal.layout import HEADER_BYTES
 from sim.environment.disk import Directories, PowerLost, SimDisk
 from sim.environment.platter import Survival
@@ -127,7 +128,7 @@ def test_a_segment_of_which_only_the_header_survived_is_no_part_of_the_journal()
         end, index = journal.end, index + 1
         journal.append([pack(index, bytes(300))])
     path = f"{DIRECTORY}/{journal.end.segment:016d}.seg"
-    disk.damage(path, HEADER_BYTES, bytes(4096 - HEADER_BYTES))
+    disk.damage(path, HEADER_BYTES, filler(4096 - HEADER_BYTES))
     again, recovered = open_journal(disk.restart("all"))
     assert recovered.last_index == index - 1
     assert again.synced.segment != journal.end.segment
@@ -141,7 +142,7 @@ def test_a_tear_is_cut_and_reported_once() -> None:
     torn = journal.end
     journal.append([pack(2, bytes(500))])
     journal.append([pack(3, bytes(500))])
-    disk.damage(f"{DIRECTORY}/{torn.segment:016d}.seg", torn.offset + 100, b"\xff" * 8)
+    disk.damage(f"{DIRECTORY}/{torn.segment:016d}.seg", torn.offset + 104, WORD)
     killed = disk.restart("all")
     again, recovered = open_journal(killed)
     assert (recovered.last_index, recovered.torn_bytes) == (1, journal.end.offset - torn.offset)
@@ -159,7 +160,7 @@ def test_a_cut_tail_stays_cut_if_equal_bytes_are_written_before_it() -> None:
         torn = journal.end
         for index in (1, 2, 3, 4):
             journal.append([pack(index, bytes(size_bytes))])
-        disk.damage(f"{DIRECTORY}/{torn.segment:016d}.seg", torn.offset + 60, b"\xff" * 8)
+        disk.damage(f"{DIRECTORY}/{torn.segment:016d}.seg", torn.offset + 64, WORD)
         for written in (1, 2, 3):
             killed = disk.restart("all")
             again, recovered = open_journal(killed)

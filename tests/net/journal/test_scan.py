@@ -1,10 +1,11 @@
-"""A segment is read without its final zeros, and the result does not depend on that."""
+"""A segment is read without its unused end, and the result does not depend on that."""
 
 from random import Random
 
 import pytest
 
 from net.journal import scan
+from net.journal.filler import filler
 from net.journal.layout import HEAD_BYTES, Position
 from net.journal.scan import segment_path, survey
 from sim.environment.disk import SimDisk
@@ -18,7 +19,6 @@ WHOLE = 4 * SEGMENT_BYTES
 def found(disk: SimDisk, slice_bytes: int, patch: pytest.MonkeyPatch) -> list[object]:
     """Return the whole result of a survey, read in slices of this size."""
     patch.setattr(scan, "_SLICE_BYTES", slice_bytes)
-    patch.setattr(scan, "_BLANK", bytes(slice_bytes))
     result = scan.survey(disk, DIRECTORY)
     log = result.log
     places = [log.locate(index) for index in range(log.first_index, log.last_index + 1)]
@@ -28,13 +28,13 @@ def found(disk: SimDisk, slice_bytes: int, patch: pytest.MonkeyPatch) -> list[ob
 
 
 def written(seed: int) -> SimDisk:
-    """Return a disk with a journal of payloads that end with zeros, cut or damaged by chance."""
+    """Return a journal of payloads that end as its files do, perhaps cut or damaged."""
     chance = Random(seed)
     disk = SimDisk(chance)
     journal, _ = open_journal(disk)
     for index in range(1, chance.randrange(2, 30)):
-        zeros = bytes(chance.choice((0, 0, 60, 300, 5000)))
-        journal.append([pack(index, chance.randbytes(chance.randrange(200)) + zeros)])
+        blank = chance.choice((bytes, filler))(chance.choice((0, 0, 60, 300, 5000)))
+        journal.append([pack(index, chance.randbytes(chance.randrange(200)) + blank)])
         if chance.random() < 0.7:
             journal.sync()
         if chance.random() < 0.3:
@@ -54,20 +54,20 @@ def test_a_survey_finds_the_same_in_slices_of_any_size(
 ) -> None:
     disk = written(seed)
     whole = found(disk, WHOLE, monkeypatch)
-    assert [found(disk, size, monkeypatch) for size in (64, 500, 4096)] == [whole] * 3
+    assert [found(disk, size, monkeypatch) for size in (64, 504, 4096)] == [whole] * 3
 
 
-def test_a_payload_of_zeros_up_to_the_end_of_a_segment_is_whole(
+def test_a_payload_of_filler_up_to_the_end_of_a_segment_is_whole(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(scan, "_SLICE_BYTES", 64)
-    monkeypatch.setattr(scan, "_BLANK", bytes(64))
     disk = SimDisk(Random(0))
     journal, _ = open_journal(disk)
-    journal.append([pack(1, bytes(3 * SEGMENT_BYTES))])
+    payload = b"even" + filler(3 * SEGMENT_BYTES)
+    journal.append([pack(1, payload)])
     journal.close()
     again, recovered = open_journal(disk.restart("none"))
-    assert (content(again), recovered.torn_bytes) == ([(1, 1, bytes(3 * SEGMENT_BYTES))], 0)
+    assert (content(again), recovered.torn_bytes) == ([(1, 1, payload)], 0)
 
 
 def test_a_blank_header_before_synced_data_is_damage(
@@ -75,7 +75,6 @@ def test_a_blank_header_before_synced_data_is_damage(
 ) -> None:
     """A segment with a blank header may contain data: it is not an unused one."""
     monkeypatch.setattr(scan, "_SLICE_BYTES", 64)
-    monkeypatch.setattr(scan, "_BLANK", bytes(64))
     disk = SimDisk(Random(0))
     journal, _ = open_journal(disk)
     index = 0
@@ -90,9 +89,8 @@ def test_a_blank_header_before_synced_data_is_damage(
 
 
 def test_a_head_whose_batch_is_blank_is_a_torn_tail(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The head ends in zeros, and crosses the end of what is read at once."""
-    monkeypatch.setattr(scan, "_SLICE_BYTES", 4)
-    monkeypatch.setattr(scan, "_BLANK", bytes(4))
+    """The batch crosses the end of what is read at once."""
+    monkeypatch.setattr(scan, "_SLICE_BYTES", 8)
     disk = SimDisk(Random(0))
     journal, _ = open_journal(disk)
     journal.append([pack(1, b"kept")])
@@ -100,7 +98,7 @@ def test_a_head_whose_batch_is_blank_is_a_torn_tail(monkeypatch: pytest.MonkeyPa
     torn = journal.end
     journal.append([pack(2, b"lost" * 50)])
     path = scan.segment_path(DIRECTORY, torn.segment)
-    disk.damage(path, torn.offset + HEAD_BYTES, bytes(SEGMENT_BYTES - torn.offset - HEAD_BYTES))
+    disk.damage(path, torn.offset + HEAD_BYTES, filler(SEGMENT_BYTES - torn.offset - HEAD_BYTES))
     result = scan.survey(disk.restart("all"), DIRECTORY)
     assert (result.end, result.torn_bytes) == (torn, journal.end.offset - torn.offset)
     assert result.damage is None

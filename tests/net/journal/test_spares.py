@@ -9,6 +9,7 @@ import pytest
 from core.model.ids import Index
 from net.disk import DiskFull
 from net.journal import Reserve
+from net.journal.filler import filler
 from net.journal.scan import segment_path
 from net.journal.spares import Spares
 from sim.environment.disk import DiskFaults, SimDisk
@@ -34,7 +35,7 @@ def test_a_segment_is_filled_in_slices_and_is_durable_when_it_is_handed_out(disk
     assert steps == 4
     number, file = spares.take()
     assert (number, file.size_bytes()) == (7, 3 * MIB + 5)
-    assert disk.restart("none").image("/d/0000000000000007.seg") == bytes(3 * MIB + 5)
+    assert disk.restart("none").image("/d/0000000000000007.seg") == filler(3 * MIB + 5)
     spares.close()
 
 
@@ -118,7 +119,7 @@ def test_a_half_filled_segment_is_removed_at_the_next_start() -> None:
     assert "segment.new" not in after.list_directory(DIRECTORY)
 
 
-def test_a_running_journal_uses_what_it_drops_and_fills_nothing_more() -> None:
+def test_a_running_journal_uses_what_it_drops_and_creates_no_more_files() -> None:
     disk = SimDisk(Random(0))
     journal, _ = open_journal(disk)
     for index in range(1, 400):
@@ -213,7 +214,7 @@ def test_a_segment_that_a_full_disk_left_blank_is_not_used_after_a_later_one() -
     disk = SimDisk(Random(1))
     open_journal(disk)[0].close()
     for number in (2, 3):
-        disk.create(segment_path(DIRECTORY, number)).write(0, bytes(SEGMENT_BYTES))
+        disk.create(segment_path(DIRECTORY, number)).write(0, filler(SEGMENT_BYTES))
     journal, _ = open_journal(disk)
     journal.append([pack(1, b"a" * 3_000)])
     disk.faults = DiskFaults(capacity_bytes=disk.used_bytes, copies_on_write=True)
@@ -226,11 +227,11 @@ def test_a_segment_that_a_full_disk_left_blank_is_not_used_after_a_later_one() -
     assert journal.append([pack(3, b"c" * 3_000)]).segment == 4
 
 
-def test_a_batch_is_not_refused_if_a_full_disk_left_out_only_its_last_zeros() -> None:
+def test_a_batch_is_not_refused_if_a_full_disk_left_out_only_what_is_there() -> None:
     disk = SimDisk(Random(1))
     journal, _ = open_journal(disk)
-    disk.faults = DiskFaults(capacity_bytes=disk.used_bytes + 200, copies_on_write=True)
-    journal.append([pack(1, bytes(1_000))])
+    disk.faults = DiskFaults(capacity_bytes=disk.used_bytes + 600, copies_on_write=True)
+    journal.append([pack(1, b"even" + filler(1_000))])
     with pytest.raises(DiskFull):
         journal.append([pack(2, b"b" * 1_000)])
     journal.sync()
@@ -240,11 +241,12 @@ def test_a_batch_is_not_refused_if_a_full_disk_left_out_only_its_last_zeros() ->
 
 @pytest.mark.parametrize("payload", [b"a" * 41, b"a" * 41 + bytes(6), b"a" * 48, b"a" * 40 + b"b"])
 def test_a_batch_is_recovered_only_if_accepted_wherever_a_full_disk_cuts_it(payload: bytes) -> None:
-    """It lies over the remains of a refused batch, so the bytes that are left out are no zeros."""
+    """It lies where a refused batch was, and crosses the end of a sector."""
     accepted, recovered = [], []
     for room_bytes in range(160):
         disk = SimDisk(Random(1))
         journal, _ = open_journal(disk)
+        journal.own(bytes(252))
         for room, written in ((500, b"b" * 1_000), (room_bytes, payload)):
             disk.faults = DiskFaults(capacity_bytes=disk.used_bytes + room, copies_on_write=True)
             with suppress(DiskFull):

@@ -3,6 +3,7 @@
 import errno
 import os
 import shutil
+from contextlib import closing
 from pathlib import Path
 
 import attrs
@@ -13,8 +14,10 @@ from core.model.members import MemberRole, rows
 from core.model.operations import MemberAdd
 from net.disk import RealDisk
 from net.journal import JournalDamaged
+from net.journal.filler import written_bytes
 from net.observe.telemetry import SILENT
 from net.store.batch import Batch
+from net.store.connection import writer
 from net.store.errors import StoreDamaged
 from net.store.installing import install
 from net.store.meta import STATE_NOTE
@@ -80,9 +83,18 @@ def wrong_hash(path: Path) -> None:
     store.close()
 
 
+def used(segment: Path) -> int:
+    return written_bytes(segment.read_bytes())
+
+
 DAMAGE = {
     "a value": lambda path: flip(path / "state-1.db", MARK),
     "the journal": lambda path: flip(min(path.glob("journal/*.seg")), 2_000),
+    "the newest batch": lambda path: flip(
+        *max((each, end - 9) for each in path.glob("journal/*.seg") if (end := used(each)))
+    ),
+    "no journal": lambda path: shutil.rmtree(path / "journal"),
+    "the format": lambda path: flip(path / "format", 2),
     "the hash": wrong_hash,
     "the end": lambda path: os.truncate(
         path / "state-1.db", os.path.getsize(path / "state-1.db") - 99
@@ -114,17 +126,48 @@ def test_damage_of_an_encrypted_store_is_told_from_a_wrong_key(tmp_path: Path) -
     assert rejoined_as(where) == JOINED
 
 
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_store_with_zeros_or_without_its_end_is_damage_wherever_that_is(tmp_path, is_encrypted):
+    where, store = stopped(tmp_path, is_encrypted=is_encrypted), tmp_path / "state-1.db"
+    whole = store.read_bytes()
+    for at in (0, 100, 4_096, 8_192, len(whole) // 8_192 * 4_096, len(whole) - 8_192):
+        for content in (whole[:at], (whole[:at] + bytes(65_536) + whole[at + 65_536 :])):
+            store.write_bytes(content[: len(whole)])
+            assert is_damage(fault := fault_of(where), where), (at, len(content), fault)
+    store.unlink()
+    assert is_damage(fault_of(where), where)
+
+
+def test_a_sector_that_stays_unreadable_is_damage(tmp_path: Path, monkeypatch) -> None:
+    where, pread = stopped(tmp_path), os.pread
+    bad = min(tmp_path.glob("journal/*.seg")).stat()
+
+    def failing(descriptor: int, size_bytes: int, offset: int) -> bytes:
+        if os.path.samestat(os.fstat(descriptor), bad) and offset <= 600 < offset + size_bytes:
+            raise OSError(errno.EIO, "Input/output error")
+        return pread(descriptor, size_bytes, offset)
+
+    monkeypatch.setattr(os, "pread", failing)
+    assert rejoined_as(where) == JOINED
+
+
+def newer_schema(path: Path) -> None:
+    with closing(writer(str(path / "state-1.db"), vfs=None)) as database:
+        database.run("PRAGMA user_version = 99")
+
+
 @pytest.mark.parametrize(
-    "mistake",
+    "upgrade",
     [
         lambda path: (path / "format").write_text("trine 99\n"),
-        lambda path: os.rename(path / "journal", path / "not mounted"),
-        lambda path: os.unlink(path / "state-1.db"),
+        lambda path: (path / "format").write_text("trine data directory, format 12\n"),
+        lambda path: (path / "format").write_text("trine data directory, format 1, compressed\n"),
+        newer_schema,
     ],
 )
-def test_a_newer_format_or_a_missing_file_is_no_damage(tmp_path: Path, mistake) -> None:
+def test_a_newer_format_is_no_damage(tmp_path: Path, upgrade) -> None:
     where = stopped(tmp_path)
-    mistake(tmp_path)
+    upgrade(tmp_path)
     assert rejoined_as(where) is None
 
 

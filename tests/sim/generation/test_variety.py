@@ -24,8 +24,8 @@ def test_most_plans_run_on_raft_and_a_few_have_a_large_store() -> None:
 def test_any_23_seeds_have_every_scenario_in_a_tier_that_runs_it() -> None:
     tiers = {seed: tier_of(seed, {}) for seed in range(1_000, 1_023)}
     drawn = Counter(batch_plan(s, {}, tier=tier).options.scenario for s, tier in tiers.items())
-    assert drawn == {**dict.fromkeys(SCENARIOS, 1), "lossy_links": 2, "": 12}
-    assert 4 <= sum(tier == 2 for tier in tiers.values()) <= 7
+    assert drawn == {**dict.fromkeys(SCENARIOS, 1), "lossy_links": 2, "": 11}
+    assert 5 <= sum(tier == 2 for tier in tiers.values()) <= 8
 
 
 def test_an_option_that_a_scenario_would_choose_rules_scenarios_out() -> None:
