@@ -432,6 +432,7 @@ def shrink(
 def check(history: str) -> None:
     """Check a saved history of the simulator or of real processes."""
     from sim.check import check as judge
+    from sim.check.holes import earlier_revisions
     from sim.check.verdict import lines
     from sim.histories.history_file import read_history
 
@@ -439,16 +440,23 @@ def check(history: str) -> None:
         read = read_history(history)
     except (ValueError, OSError) as error:
         _refuse("check", f"cannot read {history} as a history: {error}")
+    if earlier := earlier_revisions(read):
+        _refuse(
+            "check",
+            f"the cluster of {history} had made {earlier} revisions or more before it begins: "
+            "record a history from the first write of a new cluster",
+        )
     verdicts = judge(read)
+    otherwise = "undecided" if verdicts else "clean"
     for verdict in verdicts:
         for line in lines(verdict):
             click.echo(line)
     violations = [verdict for verdict in verdicts if verdict.is_violation]
     click.echo(
         f"{len(read.calls)} operations, {len(read.watchers)} watchers: "
-        f"{f'{len(violations)} guarantees broken' if violations else 'clean'}"
+        f"{f'{len(violations)} guarantees broken' if violations else otherwise}"
     )
-    sys.exit(EXIT_VERDICT if violations else 0)
+    sys.exit(EXIT_VERDICT if verdicts else 0)
 
 
 @sim.command()

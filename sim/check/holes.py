@@ -23,14 +23,17 @@ from sim.check.verdict import Side
 from sim.check.wording import side
 from sim.histories.history import Call, History, Watcher
 from sim.histories.ops import (
+    Delete,
     DeleteDone,
     GrantDone,
     KeepAliveDone,
     Kv,
+    Put,
     PutDone,
     Range,
     RangeDone,
     Revoke,
+    Txn,
     TxnDone,
     TxnResult,
 )
@@ -87,6 +90,19 @@ def by_holes(history: History, found: Found, *, steps_max: int = STEPS_MAX) -> T
         compactions_of(history),
         lives_of(history),
     )
+
+
+def earlier_revisions(history: History) -> int:
+    """Return how many revisions, at least, the cluster had made before a history without a log.
+
+    A call makes one at most; that of a grant is the end of its lease.
+    """
+    answered = [call for call in history.calls if _rev(call)]
+    if history.log is not None or not answered:
+        return 0
+    first = min(answered, key=lambda call: (_rev(call), call.returned_us))
+    before = (call for call in history.calls if call.invoked_us <= first.returned_us)
+    return max(0, _rev(first) - 1 - sum(not isinstance(call.op, Range) for call in before))
 
 
 def _head(history: History) -> int:
@@ -382,6 +398,11 @@ def _next_write(calls: Calls, replay: Replay) -> None:
 def _no_order(history: History, order: Order, replay: Replay, found: Found) -> None:
     rev = len(order.fillers) + 2
     if not order.is_exhausted:
+        if (missed := _missed_put(history)) is not None:
+            put, read = missed
+            why = f"a read lacks the put of revision {_rev(put)}, in any order of the other writes"
+            found.add("durability/lost-write", why, (side(put), side(read)), read.returned_us)
+            return
         why = f"no order of the writes was found within the budget; the furthest ends before {rev}"
         found.add("linear/undecided", why, (replay.maker(rev - 1),), history.ended_us)
         return
@@ -393,6 +414,26 @@ def _no_order(history: History, order: Order, replay: Replay, found: Found) -> N
     sides = (replay.maker(rev - 1), *[side(call) for call in witnesses[:1]])
     time_us = witnesses[0].returned_us if witnesses else history.ended_us
     found.add("linear/no-order", why, sides or (Side("the run", "nothing"),), time_us)
+
+
+def _missed_put(history: History) -> tuple[Call, Call] | None:
+    """Return an acknowledged put, and a read of its key that must show it and does not."""
+    puts: dict[str, list[Call]] = {}
+    may_delete = False
+    for call in history.calls:
+        op = call.op
+        may_delete |= isinstance(op, Delete | Txn) or (isinstance(op, Put) and bool(op.lease))
+        if isinstance(op, Put) and isinstance(call.result, PutDone):
+            puts.setdefault(op.key, []).append(call)
+    for read in history.calls:
+        op, result = read.op, read.result
+        if isinstance(op, Range) and isinstance(result, RangeDone) and op == Range(op.key):
+            for put in puts.get(op.key, ()):
+                must_exist = not may_delete or _rev(put) == result.rev
+                is_missed = result.kvs[0].mod < _rev(put) if result.kvs else must_exist
+                if is_missed and _rev(put) <= result.rev:
+                    return put, read
+    return None
 
 
 def _rev(call: Call) -> int:

@@ -65,7 +65,7 @@ class _Stream(WatchStream):
         self.due_ms = due_ms
         self.is_stalled = False
         self.awaited: tuple[_Watch, ...] = ()
-        """Its watches when it asked for progress, until it gets that."""
+        """Its watches when it asked for progress, until it gets that or another watch."""
         self._ids = count()
 
     def free_id(self) -> int:
@@ -143,6 +143,8 @@ class WatchesFuzzer(CoreFuzzer):
         assert isinstance(told, messages.Created), "a valid watch is refused"
         same("answer", told, (head, want.watch_id or stream.free_id()))
         first = want.start_revision or head + 1
+        # Beside a watch that is compacted or has not begun, a waiting request may be dropped.
+        stream.awaited = ()
         watch = stream.watches[told.watch_id] = _Watch(want, first, first <= head)
         for event in self._events:
             watch.offer(event)

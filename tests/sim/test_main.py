@@ -10,12 +10,15 @@ from click.testing import CliRunner
 from sim.batches.commits import CheckoutError, unpack
 from sim.batches.task import Task
 from sim.batches.trial import directed_plan, perform, plan_of
+from sim.check.holes import by_holes
 from sim.generation.plan_file import read_plan, write_plan
-from sim.histories.ops import Put
+from sim.histories.history_file import write_history
+from sim.histories.ops import Delete, Put, PutDone, Range, RangeDone, Unknown
 from sim.main import sim
 from sim.plans.plan import Options, Plan
 from sim.planted import BUGS
 from sim.planted.bug import LEADER_MS, ask, script
+from tests.support.scripted_histories import HistoryBuilder
 
 
 class Told(NamedTuple):
@@ -92,6 +95,29 @@ def test_a_plan_file_of_rubbish_is_refused_by_line(tmp_path: Path) -> None:
         f"trine sim replay: cannot read {file} as a plan: "
         f"{file}:1: members: 99 is not between 1 and 7\n"
     )
+
+
+@pytest.mark.parametrize(
+    ("unknown", "put_at", "read_at", "code", "words"),
+    [
+        (Put("u", "1"), 11, 11, 1, "FAIL durability/lost-write"),
+        (Put("u", "1"), 9, 11, 1, "FAIL durability/lost-write"),
+        (Delete("k"), 9, 11, 1, "watchers: undecided"),
+        (Put("u", "1"), 1_002, 1_002, 2, "had made 991 revisions or more"),
+    ],
+)
+def test_a_history_that_the_search_cannot_order_does_not_pass(
+    tmp_path: Path, monkeypatch, unknown, put_at: int, read_at: int, code: int, words: str
+) -> None:
+    monkeypatch.setitem(by_holes.__kwdefaults__, "steps_max", 5)
+    story = HistoryBuilder(logged=False)
+    for op in (unknown, *(Put(str(number), "1") for number in range(8))):
+        story.call(1, op, Unknown("deadline"))
+    story.call(2, Put("k", "a"), PutDone(put_at))
+    story.call(3, Range("k"), RangeDone(read_at, (), 0))
+    write_history(file := str(tmp_path / "history.jsonl"), story.history)
+    told = trine_sim("check", file)
+    assert (told.code, words in told.out + told.err) == (code, True)
 
 
 def test_a_history_file_of_rubbish_is_refused(tmp_path: Path) -> None:
