@@ -27,8 +27,8 @@ from net.store.encrypted_disk import EncryptedDisk, keyring_of, require_store_ke
 from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
 from server.cli.service import installed_service
+from server.directory import encryption as directory
 from server.directory.opening import state_faults
-from server.encryption import directory
 from server.encryption.inventory import DAMAGED, PLAIN, keys_needed
 from server.output import fail, json_text, progress, table
 
