@@ -24,7 +24,11 @@ def damage_ends_the_member() -> Generator[None]:
 
 
 @ROTTING.bug(
-    "invariant", budget=4, tier=2, scenario="last_writes", directed=drawn("last_writes", 0, tier=2)
+    "raft-safety",
+    budget=4,
+    tier=2,
+    scenario="last_writes",
+    directed=drawn("last_writes", 0, tier=2),
 )
 def damage_is_taken_for_a_tear() -> Generator[None]:
     """A start cuts off a damaged newest batch, and the member votes as if it never had it."""
