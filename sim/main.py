@@ -334,7 +334,7 @@ def fuzz(
 @sim.command()
 @click.argument("names", nargs=-1, metavar="[SCENARIO]...")
 @click.option("--quick", is_flag=True, help="Search shorter schedules, as CI does.")
-@click.option("--plant", type=click.Choice(("0.1.1", "clauses")),
+@click.option("--plant", type=click.Choice(("0.1.1", "0.2.0", "clauses")),
               help="Search the rules of that release, or today's less each clause.")  # fmt: skip
 def search(names: tuple[str, ...], quick: bool, plant: str | None) -> None:
     """Try all schedules of greetings and lost disks, up to a bound.
@@ -351,7 +351,13 @@ def search(names: tuple[str, ...], quick: bool, plant: str | None) -> None:
     if plant == "clauses":
         holds = run_clauses(chosen, is_quick=quick, say=click.echo)
     else:
-        holds = run_scenarios(chosen, is_quick=quick, first_rules=bool(plant), say=click.echo)
+        holds = run_scenarios(
+            chosen,
+            is_quick=quick,
+            first_rules=plant == "0.1.1",
+            second_rules=plant == "0.2.0",
+            say=click.echo,
+        )
     sys.exit(0 if holds else EXIT_VERDICT)
 
 

@@ -20,6 +20,8 @@ _OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
 class Doubt(IntEnum):
     """Evidence from a greeting against this member's directory; a higher number is graver."""
 
+    VOUCHED = -1
+    """The other member accepts old copies, and has the longer log. It ends with an election."""
     NONE = 0
     BESIDE = 1
     """Another cluster also lists this member, perhaps by an operator's intent.
@@ -44,11 +46,13 @@ class Conduct(Enum):
     """It serves no client and does not lead alone. It may find a quorum with members that agree."""
     ABSTAINS = auto()
     """It serves no client and accepts no connection, and asks the leader to replace it."""
+    FOLLOWS = auto()
+    """It serves no client and does not campaign, but votes: a member has vouched for its copy."""
 
     @property
     def refuses_clients(self) -> bool:
         """Whether clients must use other members."""
-        return self in (Conduct.STANDS_APART, Conduct.ABSTAINS)
+        return self in (Conduct.STANDS_APART, Conduct.ABSTAINS, Conduct.FOLLOWS)
 
 
 class Naming(Enum):
@@ -82,7 +86,7 @@ class Step(Enum):
 
     STAYS = auto()
     JOINS = auto()
-    """It is a blank founder of a cluster that exists: it restarts as a member that joins."""
+    """It has no history, and its cluster exists: it restarts as a member that joins."""
     REJOINS = auto()
     """A committed entry names its successor: it moves its files aside, and restarts as that."""
 
@@ -102,7 +106,13 @@ def doubt_after(
         return max(before, found)
     # A member that lost its own disk since, or has not looked, does not clear an old copy.
     is_cleared = theirs is Verdict.COUNTS and claim.standing >= Standing.UNNAMED
+    if is_cleared and mine in (Verdict.COUNTS, Verdict.AGAIN) and _vouches(claim, view.own):
+        return Doubt.VOUCHED
     return before if before is Doubt.OUTDATED and not is_cleared else Doubt.NONE
+
+
+def _vouches(claim: Claim, own: Claim) -> bool:
+    return claim.accepts_copies and not own.accepts_copies and claim.last_index >= own.last_index
 
 
 def _doubt(view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
@@ -112,14 +122,25 @@ def _doubt(view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict) -> Dou
     if mine not in _OTHER and theirs not in _OTHER:
         return Doubt.NONE
     if view.begins_alone:
-        if claim.names_you[0] == own.incarnation:
-            return Doubt.OUTDATED  # No new cluster: a copy from before the others joined.
-        return Doubt.UNFIT if claim.has_leader or not own.has_writes else Doubt.BESIDE
+        return doubt_of_first_member(own, claim)
     if claim.began_alone or claim.is_blank:
         return Doubt.NONE
-    if Verdict.OTHER_LINEAGE in (mine, theirs):
-        return Doubt.BESIDE
-    return Doubt.UNFIT if claim.has_writes and not own.has_writes else Doubt.FORKED
+    if claim.has_data and not own.has_data:
+        return Doubt.UNFIT
+    return Doubt.BESIDE if Verdict.OTHER_LINEAGE in (mine, theirs) else Doubt.FORKED
+
+
+def doubt_of_first_member(own: Claim, claim: Claim) -> Doubt:
+    """Return the doubt of a cluster of one that a member of another history has dialled.
+
+    With writes it stops only if the other is the older one: that names an earlier directory here.
+    """
+    named = claim.names_you[0]
+    if named == own.incarnation:
+        return Doubt.OUTDATED  # No new cluster: a copy from before the others joined.
+    if not own.has_data:
+        return Doubt.UNFIT
+    return Doubt.FORKED if named else Doubt.BESIDE
 
 
 def lapses(doubt: Doubt, own: Claim) -> bool:
@@ -133,6 +154,8 @@ def lapses(doubt: Doubt, own: Claim) -> bool:
 
 def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:
     """Return what a member does under these doubts. One peer's claim stops no working quorum."""
+    if Doubt.VOUCHED in doubts and Doubt.UNFIT not in doubts and not own.is_current:
+        return Conduct.FOLLOWS
     if Doubt.UNFIT in doubts or (Doubt.OUTDATED in doubts and not own.is_current):
         return Conduct.ABSTAINS
     if not own.has_leader and (
@@ -154,19 +177,29 @@ def posture_of(conduct: Conduct, own: Claim, admitted_at: int) -> Posture:
     else:
         naming = Naming.NAMED if own.standing == Standing.SETTLED else Naming.UNNAMED
     waits = own.is_sole_voter and conduct is not Conduct.SERVES
-    return Posture(conduct, naming, withholds=waits or conduct is Conduct.ABSTAINS)
+    return Posture(
+        conduct, naming, withholds=waits or conduct in (Conduct.ABSTAINS, Conduct.FOLLOWS)
+    )
 
 
-def must_ask(own: Claim, others: Set[int], answered: Set[int], unreached: Set[int]) -> bool:
-    """Whether a member that has just started still waits for the members that it knows.
+def must_ask(
+    own: Claim,
+    others: Set[int],
+    answered: Set[int],
+    unreached: Set[int] = frozenset(),
+    *,
+    is_remote: bool = False,
+) -> bool:
+    """Whether a member that has just started still waits before it could begin a history.
 
-    A blank founder waits until it has tried each, as on etcd. The only voter waits for each answer:
-    if the members that it knows are gone, others that it does not know need time to dial it. The
-    caller ends the wait after a few seconds.
+    A blank founder and the only voter wait for the answer of each member that they know. If its
+    address `is_remote`, so that other machines can dial it, a blank founder waits in any case: its
+    cluster may have grown. The caller ends the wait after a few seconds.
     """
+    del unreached  # If those are gone, members that it does not know need time to dial it.
     if own.is_sole_voter:
         return bool(others - answered)
-    return own.is_blank and bool(others - answered - unreached)
+    return own.is_blank and (is_remote or bool(others - answered))
 
 
 def is_answer(claim: Claim | None, theirs: Verdict) -> bool:

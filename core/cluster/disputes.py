@@ -19,7 +19,13 @@ class Matter(StrEnum):
     OTHER_NEEDS_CONSENT = "other-needs-consent"
     BEGAN_ALONE = "began-alone"
     TWO_HISTORIES = "two-histories"
+    NOT_ADDED = "not-added"
+    OTHER_NOT_ADDED = "other-not-added"
+    OTHER_CLUSTER = "other-cluster"
 
+
+FORKS: Final = (Matter.TWO_HISTORIES, Matter.BEGAN_ALONE, Matter.OTHER_CLUSTER)
+"""The matters in which an operator must choose between two histories."""
 
 ADVICE: Final[Mapping[Matter, str]] = {
     Matter.OUTDATED: (
@@ -54,6 +60,22 @@ ADVICE: Final[Mapping[Matter, str]] = {
         "run on each member of the history to give up: trine rejoin DIR. If the history to keep "
         "has no quorum, stop all members instead, and run trine recover there"
     ),
+    Matter.NOT_ADDED: (
+        "a member in --initial-cluster belongs to a cluster that does not list this one, so this "
+        "one waits. It joins once you run there: trine member add NAME --peer-urls URL. To found a "
+        "new cluster instead, take that member out of --initial-cluster or stop it, and start this "
+        "one with an empty data directory"
+    ),
+    Matter.OTHER_NOT_ADDED: (
+        "an empty member waits to be added to this cluster; to let it join, run: trine member add "
+        "NAME --peer-urls URL"
+    ),
+    Matter.OTHER_CLUSTER: (
+        "a peer belongs to another cluster, and one of the two lists the other's address; each may "
+        "hold acknowledged writes that the other lacks, and both keep their files. Compare them "
+        "with trine doctor, then stop the members of the cluster to give up, or run on each: trine "
+        "rejoin DIR"
+    ),
 }
 
 
@@ -79,15 +101,16 @@ def matter_of(
             return _own_matter(own, they_replace=they_replace)
         if gives_way(claim, own) and own.leader:
             return _other_matter(view, claim)
-        if view.begins_alone:
+        if view.begins_alone and not claim.has_leader:
             return Matter.BEGAN_ALONE
-        return Matter.NO_LEADER if claim.began_alone else Matter.TWO_HISTORIES
+        is_lost = claim.began_alone and not claim.has_data
+        return Matter.NO_LEADER if is_lost else Matter.TWO_HISTORIES
     if mine is Verdict.SELF_OUTDATED or theirs is Verdict.OUTDATED or own.abstains:
         return None if own.is_blank else _own_matter(own, they_replace=they_replace)
     if own.standing == Standing.EMPTY:
         needs = theirs is Verdict.WAITS and claim.leader and not (they_replace or own.is_given_up)
         return Matter.CONSENT if needs else None
-    if mine is Verdict.OUTDATED or claim.abstains:
+    if mine is Verdict.OUTDATED or (claim.abstains and not claim.is_blank):
         return _other_matter(view, claim)
     if mine is Verdict.WAITS and claim.standing == Standing.EMPTY and not view.begins_alone:
         matter = _other_matter(view, claim)

@@ -89,6 +89,8 @@ class Claim(NamedTuple):
     """Whether it takes no part in the cluster, because it has evidence against its directory."""
     is_given_up: bool = False
     """Whether an operator has allowed the cluster to replace this directory: `trine rejoin`."""
+    accepts_copies: bool = False
+    """Whether an operator has allowed old copies to elect it: `trine rejoin --accept-copies`."""
 
     @property
     def is_current(self) -> bool:
@@ -104,6 +106,16 @@ class Claim(NamedTuple):
     def is_blank(self) -> bool:
         """Whether it holds nothing but the list of founders that its flags gave."""
         return self.standing == Standing.FOUNDING and not self.applied_index
+
+    @property
+    def has_history(self) -> bool:
+        """Whether it has heard a leader, or was filled by a restore, even if it has never run."""
+        return self.standing >= Standing.UNNAMED or self.applied_index > 0 or self.lineage != 0
+
+    @property
+    def has_data(self) -> bool:
+        """Whether it may hold what clients wrote, to this cluster or before a restore."""
+        return self.has_writes or self.lineage != 0
 
 
 class LastSeen(NamedTuple):
@@ -217,12 +229,8 @@ def applicant(view: LocalView, claim: Claim, verdict: Verdict) -> int:
 
 def gives_way(claim: Claim, other: Claim) -> bool:
     """Whether a directory may be replaced by the data of another history, that of `other`."""
-    if claim.is_given_up or claim.began_alone:
-        return True
-    if claim.standing == Standing.FOUNDING and not claim.is_blank:
-        # A restored backup. Its own cluster has all that it has; one founded anew has less.
-        return other.has_writes and other.applied_index >= claim.applied_index
-    return not claim.has_writes
+    del other  # However long its log is, it may lack these writes.
+    return claim.is_given_up or not claim.has_data
 
 
 def supersedes(member: Member | None, applied_index: int, claim: Claim) -> bool:
@@ -310,7 +318,7 @@ def _is_old_copy(view: LocalView, claim: Claim, seen: LastSeen | None) -> bool:
     is_kept = claim.term <= view.term_before or claim.last_index < view.committed
     if claim.last_index < view.acknowledged and is_kept:
         return True
-    if seen is None or seen.life in claim.lives:
+    if seen is None or seen.life in claim.lives or view.own.accepts_copies:
         return False
     # It lacks a start that this member saw. If a quorum has accepted it and it has caught up, it
     # has all that the cluster has, and a refusal would only cost a link.

@@ -9,7 +9,8 @@
 
 Each end judges a claim that the other read after it had received this end's HELLO, so it is fresh
 (INV-EVIDENCE-FRESH). With a release up to 0.1.1 the greeting ends after the two HELLOs. Either end
-may send REFUSE in place of its frame.
+may send REFUSE in place of its frame. If the ids do not match, the accepting end sends an
+INTRODUCTION before that (`core.cluster.strangers`).
 
 Messages are delivered only after both ends have accepted each other, in order, and none after the
 end. Small frames overtake chunks of snapshots. Messages that exceed the outbox are dropped and
@@ -113,6 +114,8 @@ class PeerConnection:
     queued_bytes: int = field(default=0, init=False)
     verdict: Verdict | None = field(default=None, init=False)
     """This end's verdict on the other's data directory, once it is sent."""
+    introduction: Hello | None = field(default=None, init=False)
+    """What the other end said of itself before it refused this end's ids."""
     _is_over: bool = field(default=False, init=False)
     _reader: FrameReader = field(init=False)
     _urgent: deque[bytes] = field(factory=deque[bytes], init=False)
@@ -229,6 +232,10 @@ class PeerConnection:
         self.queued_bytes += len(frame)
         return True
 
+    def introduce(self, hello: Hello) -> None:
+        """Tell the dialling end who is about to refuse it."""
+        self._put(framed(say.INTRODUCTION, say.encode_hello(hello)))
+
     def close(self, reason: str) -> None:
         """End the connection: no more messages are delivered, and queued ones are dropped."""
         if self._is_over:
@@ -265,6 +272,8 @@ class PeerConnection:
             self._refused(body)
         elif channel == say.HELLO and self.theirs is None:
             self._judge(say.decode_hello(body))
+        elif channel == say.INTRODUCTION and self.is_dialled and self.theirs is None:
+            self.introduction = say.decode_hello(body)
         elif channel == say.VERDICT and self.theirs is not None:
             self._conclude(self.theirs, *say.decode_verdict(body))
         else:

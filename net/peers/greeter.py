@@ -1,9 +1,9 @@
 """The part of a greeting between members about data directories: sends this one's, checks theirs.
 
 There is one object from start to stop, over any kind of links. It gathers the facts, and
-`core.cluster.incarnations` and `core.cluster.conduct` decide. What is learned about another member
-is durable before that member is accepted (`net.peers.known_members`), since a vote may follow at
-once.
+`core.cluster` decides (`incarnations`, `conduct`, `strangers`). What is learned about another
+member is durable before that member is accepted (`net.peers.known_members`), since a vote may
+follow at once.
 """
 
 from collections.abc import Callable, Sequence
@@ -28,7 +28,7 @@ from core.cluster.conduct import (
     restrained,
     step_after,
 )
-from core.cluster.disputes import Dispute, matter_of
+from core.cluster.disputes import Dispute, Matter, matter_of
 from core.cluster.incarnations import (
     NO_MEMBER,
     Claim,
@@ -41,6 +41,13 @@ from core.cluster.incarnations import (
     supersedes,
 )
 from core.cluster.landmarks import Landmark, merged
+from core.cluster.strangers import (
+    Stranger,
+    doubt_from,
+    step_towards,
+    stranger_applicant,
+    stranger_matter,
+)
 from core.events.inputs import Greeted, StatesDiffer
 from core.management.commands import MANAGEMENT_KIND
 from core.model.codec import NEWEST_KIND
@@ -50,10 +57,14 @@ from net.peers.consent import Consent
 from net.peers.hello import Contact, Hello
 from net.peers.known_members import KnownMembers
 from net.peers.limits import ASK_MS, STRANGER_GONE_MS, STRANGERS_MAX
+from net.peers.unapplied import may_hold_writes
 from net.raft.replicator import Withhold
 
 _SELF = 0
 """The key of a doubt that this member found by itself; other doubts have a peer's id as key."""
+_UNKNOWN = Claim(0, ())
+"""Stands for a stranger that has made no claim: it may have data."""
+_OTHER = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
 _CALM = (Posture(Conduct.SERVES, Naming.NAMED), Posture(Conduct.SERVES, Naming.UNNAMED))
 
 
@@ -93,7 +104,9 @@ class Departure(NamedTuple):
     cluster_id: int
     by: Contact
     may_lose_writes: bool
-    """Whether its directory may hold acknowledged writes that the cluster lacks."""
+    """Always False: a directory with writes that the cluster lacks waits for consent."""
+    member_id: int = 0
+    """Its id in the cluster of a stranger; 0 if it keeps its ids."""
 
 
 def _nothing(_contacts: Sequence[Contact]) -> None:
@@ -118,6 +131,10 @@ class Greeter:
     stored_lineage: Callable[[], int] | None = field(default=None, kw_only=True)
     """Reads the lineage of the store in use."""
     consent: Consent | None = field(default=None, kw_only=True)
+    has_old_files: bool = field(default=False, kw_only=True)
+    """Whether this directory lies beside one that it is to replace."""
+    is_remote: bool = field(default=False, kw_only=True)
+    """Whether other machines can dial this member."""
     posture: Posture = field(default=Posture(), init=False)
     """What this member may do with its data directory, as of the last `review`."""
     disputes: dict[int, Dispute] = field(factory=dict[int, Dispute], init=False)
@@ -128,7 +145,8 @@ class Greeter:
     _silent_since_ms: dict[int, int] = field(factory=dict[int, int], init=False)
     """For each member with a doubt or a dispute: about the time of its last greeting."""
     _answered: set[int] = field(factory=set[int], init=False)
-    _unreached: set[int] = field(factory=set[int], init=False)
+    _led: set[int] = field(factory=lambda: {_SELF}, init=False)
+    """While it is empty: the members that list it and know a leader; `_SELF` for `ASK_MS`."""
     _asks: bool = field(default=True, init=False)
     _asks_until_ms: int | None = field(default=None, init=False)
     _claimed_indexes: dict[int, int] = field(factory=dict[int, int], init=False)
@@ -136,6 +154,10 @@ class Greeter:
 
     def __attrs_post_init__(self) -> None:
         self._landmarks = self.acquaintances.record.landmarks
+        if (foreign := self.acquaintances.record.foreign) and self._summary().is_blank:
+            # A founder that has met a history founds nothing while that member is down.
+            for peer in sorted(foreign.keys() & self._members()):
+                self._note(peer, Doubt.UNFIT, Matter.NOT_ADDED, _UNKNOWN)
 
     # This directory.
 
@@ -203,11 +225,14 @@ class Greeter:
             landmarks=self._merge_landmarks(),
             knows_life=0 if met is None else met.life,
             has_writes=standing >= Standing.UNNAMED
-            and (was_written or last_index > state.applied_index),
+            and (was_written or may_hold_writes(driver.journal, state.applied_index)),
             is_sole_voter=self.is_sole_voter(),
             began_alone=self.is_alone,
             abstains=self.conduct is Conduct.ABSTAINS,
             is_given_up=self.consent is not None and self.consent.is_given,
+            accepts_copies=self.consent is not None
+            and driver.engine.members.get(self.member_id, False)
+            and self.consent.to_copies.is_given,
         )
 
     # A greeting.
@@ -260,7 +285,9 @@ class Greeter:
             if self.departure or not self._remember(peer, claim):
                 return Verdict.AGAIN
             self.give(Greeted(peer, claim.incarnation, True, hello.reads))
-            if self.consent is not None and claim.leader == peer and not self.disputes:
+            self._forget_waiting_strangers()
+            is_used = not (self.disputes and view.own.has_history)
+            if self.consent is not None and claim.leader == peer and is_used:
                 self.consent.withdraw()
         elif waiting := applicant(view, claim, mine):
             self.give(Greeted(peer, waiting, False, hello.reads))
@@ -280,8 +307,33 @@ class Greeter:
 
     def unreached(self, peer: int) -> None:
         """Note that a member cannot be asked: it is down, or of another cluster."""
-        if self._asks:
-            self._unreached.add(peer)
+        self._led.discard(peer)
+        if self._doubts.get(peer) is Doubt.VOUCHED:
+            del self._doubts[peer]
+
+    def meet_stranger(self, peer: int, hello: Hello, *, is_foreign: bool, is_answer: bool) -> None:
+        """Act on a greeting with other ids; `is_foreign` as in `core.cluster.strangers.Stranger`.
+
+        `peer`: the member that has its address here, else its own id. `is_answer`: whether this
+        member dialled, so that the claim is fresh, and certainly from that address.
+        """
+        claim, view = hello.claim or _UNKNOWN, self.view_of(self.challenge(peer), hello)
+        own, is_listed = view.own, peer in self._members()
+        stranger = Stranger(claim, hello.target != 0, is_listed, is_foreign)
+        doubt = doubt_from(self._doubts.get(peer, Doubt.NONE), own, stranger)
+        step = step_towards(own, stranger, is_bound=self.has_old_files or bool(self._led))
+        known = self._doubts.keys() | self.disputes.keys()
+        if is_listed or peer in known or len(known) < STRANGERS_MAX:
+            matter = stranger_matter(own, stranger, doubt, they_replace=hello.replaces)
+            self._note(peer, doubt, matter, claim)
+            if doubt >= Doubt.FORKED and claim.lives and step is Step.STAYS:
+                self.acquaintances.mark_foreign(peer, claim.lives[-1])
+        if step is not Step.STAYS and self.departure is None:
+            by = Contact(hello.sender, "", hello.urls)
+            self.departure = Departure(step, hello.cluster_id, by, False, hello.target)
+        if is_answer and (waiting := stranger_applicant(view, stranger)):
+            self.give(Greeted(peer, waiting, False, hello.reads))
+        self._review()
 
     def refused_by_older_release(self, cluster_id: int, by: Contact) -> None:
         """Handle the verdict of release 0.1.1 that this directory must restart empty.
@@ -337,7 +389,9 @@ class Greeter:
             return
         if self._asks_until_ms is None:
             self._asks_until_ms = now_ms + ASK_MS
-        self._asks = self._asks and now_ms < self._asks_until_ms
+        if now_ms >= self._asks_until_ms:
+            self._asks = False
+            self._led.discard(_SELF)
         self._review()
 
     def keep_house(self, now_ms: int) -> None:
@@ -354,6 +408,8 @@ class Greeter:
         elif self.consent is not None and self._is_undisputed():
             # Its links stay open, so no greeting would end a consent given to the wrong member.
             self.consent.withdraw()
+        if self.consent is not None and self.driver.engine.role.leader:
+            self.consent.to_copies.withdraw()
         if state.applied_term != (self._landmarks[-1][1] if self._landmarks else 0):
             self._merge_landmarks()
         first_index = self.driver.journal.first_index
@@ -368,7 +424,8 @@ class Greeter:
 
     def _lapses(self, peer: int) -> bool:
         doubt = self._doubts.get(peer, Doubt.NONE)
-        return peer not in self._members() and lapses(doubt, self._summary())
+        is_foreign = peer in self.disputes and self.disputes[peer].matter is Matter.OTHER_CLUSTER
+        return (is_foreign or peer not in self._members()) and lapses(doubt, self._summary())
 
     def _is_undisputed(self) -> bool:
         """Whether a quorum of several has accepted this directory, and no member disputes it."""
@@ -379,7 +436,9 @@ class Greeter:
         if self._asks:
             known = self._members() | record.foreign.keys()
             others = known - self.driver.node.state.removed - {self.member_id}
-            self._asks = must_ask(own, others, self._answered, self._unreached)
+            self._asks = must_ask(own, others, self._answered, is_remote=self.is_remote)
+        if own.is_current and Doubt.VOUCHED in self._doubts.values():
+            self._doubts = {peer: each for peer, each in self._doubts.items() if each > Doubt.NONE}
         conduct = conduct_of(set(self._doubts.values()), own, asks=self._asks)
         before, self.posture = self.posture, posture_of(conduct, own, record.admitted_at)
         if self.posture.withholds != before.withholds:
@@ -448,8 +507,20 @@ class Greeter:
         doubt = doubt_after(self._doubts.get(peer, Doubt.NONE), view, claim, mine, theirs)
         # A member with a leader knows all members; one without may be too old to know any.
         known = self._doubts.keys() | self.disputes.keys()
-        if not is_stranger or peer in known or not (own.has_leader or len(known) >= STRANGERS_MAX):
+        is_recorded = peer in (self._doubts if own.has_leader else known)
+        if not is_stranger or is_recorded or not (own.has_leader or len(known) >= STRANGERS_MAX):
             self._record_doubt(hello, claim, view, (mine, theirs), doubt)
+        elif claim.has_history and mine in _OTHER and len(known - {peer}) < STRANGERS_MAX:
+            self._note(peer, Doubt.NONE, Matter.OTHER_CLUSTER, claim)
+        else:
+            self.disputes.pop(peer, None)
+            self._silent_since_ms.pop(peer, None)
+        self._led.discard(peer)
+        is_awaited = (
+            own.standing == Standing.EMPTY and claim.leader and claim.names_you != NO_MEMBER
+        )
+        if is_awaited and len(self._led) < STRANGERS_MAX:
+            self._led.add(peer)
         if own.standing != Standing.EMPTY:
             self._claimed_indexes.clear()
         elif not claim.is_given_up and (
@@ -462,9 +533,7 @@ class Greeter:
             self._answered.add(peer)
         step = step_after(own, claim, mine, theirs, doubt)
         if step is not Step.STAYS and self.departure is None:
-            is_other = mine in (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
-            loses = is_other and own.has_writes and not own.is_given_up
-            self.departure = Departure(step, hello.cluster_id, Contact(peer, "", hello.urls), loses)
+            self.departure = Departure(step, hello.cluster_id, Contact(peer, "", hello.urls), False)
         self._review()
 
     def _record_doubt(
@@ -476,13 +545,22 @@ class Greeter:
         doubt: Doubt,
     ) -> None:
         peer = hello.sender
-        self._silent_since_ms.pop(peer, None)
         if verdicts[0] is Verdict.OTHER_HISTORY:
             self.acquaintances.mark_foreign(peer, claim.lives[-1])
+        matter = matter_of(view, claim, *verdicts, they_replace=hello.replaces)
+        self._note(peer, doubt, matter, claim)
+
+    def _forget_waiting_strangers(self) -> None:
+        """One of them may have joined under another id. Those that still wait dial again."""
+        for peer, (matter, claim) in list(self.disputes.items()):
+            if matter is Matter.OTHER_NOT_ADDED:
+                self._note(peer, Doubt.NONE, None, claim)
+
+    def _note(self, peer: int, doubt: Doubt, matter: Matter | None, claim: Claim) -> None:
+        self._silent_since_ms.pop(peer, None)
         self._doubts[peer] = doubt
         if doubt is Doubt.NONE:
             del self._doubts[peer]
-        matter = matter_of(view, claim, *verdicts, they_replace=hello.replaces)
         if matter is None:
             self.disputes.pop(peer, None)
         else:

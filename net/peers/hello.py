@@ -24,6 +24,9 @@ STATE = 0x14
 """The hash of the sender's state at an index; only for members whose greeting has a claim."""
 VERDICT = 0x15
 """The verdict on a data directory; the dialling end adds its greeting, read anew."""
+INTRODUCTION = 0x16
+"""Before a REFUSE for wrong ids: the greeting of the end that refuses. Its target is the member
+that has the dialling end's URLs there, or 0."""
 
 VERSION_OLDEST = 1
 VERSION_NEWEST = 1
@@ -36,6 +39,8 @@ _READS = Struct(">4sB")
 _READS_MARK = b"CMD1"
 _STATE = Struct(">4sQQQQ??????B")
 _STATE_MARK = b"DIR2"
+_MORE = Struct(">4s??")
+_MORE_MARK = b"DIR3"
 _LANDMARK = Struct(">QQ")
 _URL_BYTES_MAX = 1024
 _MARK = Struct(">BQQ")
@@ -112,6 +117,8 @@ class Hello:
     """The newest kind of command that the sender reads; 0 from a release that does not say."""
     replaces: bool = field(default=True, kw_only=True)
     """Whether the sender, as leader, replaces data directories without an operator's consent."""
+    reads_introductions: bool = field(default=False, kw_only=True)
+    """False from releases up to 0.2.0."""
 
     @property
     def version(self) -> int | None:
@@ -144,6 +151,8 @@ def encode_hello(hello: Hello) -> bytes:
         return head
     reads = _READS.pack(_READS_MARK, hello.reads) if hello.reads else b""
     state = _encode_state(hello.claim, replaces=hello.replaces) if hello.exchanges_verdicts else b""
+    if state and (hello.reads_introductions or hello.claim.accepts_copies):
+        state += _MORE.pack(_MORE_MARK, hello.reads_introductions, hello.claim.accepts_copies)
     return head + _encode_claim(hello.claim, hello.urls) + reads + state
 
 
@@ -181,12 +190,17 @@ def decode_hello(body: bytes) -> Hello:
     if rest.startswith(_READS_MARK) and len(rest) >= _READS.size:
         _, reads = _READS.unpack_from(rest)
         rest = rest[_READS.size :]
-    replaces = True
+    replaces, reads_introductions = True, False
     if claim is not None and rest.startswith(_STATE_MARK):
         claim, replaces = _with_state(claim, rest)
+        rest = rest[_STATE.size + len(claim.landmarks) * _LANDMARK.size :]
+        if rest.startswith(_MORE_MARK) and len(rest) >= _MORE.size:
+            _, reads_introductions, accepts_copies = _MORE.unpack_from(rest)
+            claim = claim._replace(accepts_copies=accepts_copies)
     return Hello(
-        cluster_id, sender, target, life, oldest, newest, claim, urls, reads, replaces=replaces
-    )
+        cluster_id, sender, target, life, oldest, newest, claim, urls, reads, replaces=replaces,
+        reads_introductions=reads_introductions,
+    )  # fmt: skip
 
 
 def _with_state(claim: Claim, data: bytes) -> tuple[Claim, bool]:

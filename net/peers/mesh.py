@@ -10,13 +10,14 @@ Sans-IO: ports dial and adopt the sockets. A peer is accepted if the log names i
 certificate is valid for that member, and it wants this member of this cluster. Others are told the
 reason, and cost one log line per interval; `core.cluster.removal` decides when a member believes
 that it was removed. A link is up while it has its connection; messages of a replaced connection
-are dropped.
+are dropped. A peer with other ids gets no link, but the greeter hears it
+(`core.cluster.strangers`).
 """
 
 from collections.abc import Callable, Mapping, Set
 from typing import Protocol
 
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 
 from core.apply.agreement import Mark
 from core.cluster.conduct import Conduct
@@ -61,6 +62,7 @@ from net.transport.listen import PeerInfo
 
 _DUPLICATE = "there is a connection already"
 """The reason for closing the second connection of a pair, which is not logged."""
+_FOR_IDS = (Refusal.WRONG_CLUSTER, Refusal.NOT_ME, Refusal.REMOVED_MEMBER)
 
 
 class Dialler(Protocol):
@@ -280,6 +282,8 @@ class Mesh:
                 refused = self._judge_older_release(greeter, connection, hello)
         elif refused is None:
             refused = self._non_member_refusal(hello)
+        elif refused[0] in _FOR_IDS and greeter is not None and not connection.is_dialled:
+            self._called_by_stranger(greeter, connection, hello)
         refused = refused or self._duplicate_refusal(connection, hello)
         return refused or self._greeting(hello.sender, hello)
 
@@ -396,7 +400,7 @@ class Mesh:
                 Refusal.WRONG_VERSION,
                 f"it supports protocol versions {hello.oldest} to {hello.newest}",
             )
-        if hello.cluster_id != me.cluster_id and not self._is_listed_elsewhere(hello):
+        if hello.cluster_id != me.cluster_id:
             return (
                 Refusal.WRONG_CLUSTER,
                 f"cluster {hello.cluster_id:x} is not {me.cluster_id:x}",
@@ -411,18 +415,6 @@ class Mesh:
         if not self.me.is_pinned and not proves(connection.info, sender, roster.contacts):
             return Refusal.WRONG_CERTIFICATE, f"its certificate does not speak for {sender:x}"
         return None
-
-    def _is_listed_elsewhere(self, hello: Hello) -> bool:
-        """Whether another cluster lists this member, which has founded a cluster of its own.
-
-        A recovered cluster has another id than the flags of its first member give. If that member
-        lost its disk, it greets with the recovered id so that the leader can replace its directory.
-        It never accepts such a connection.
-        """
-        greeter, claim = self.greeter, hello.claim
-        if greeter is None or claim is None or hello.target != self.me.member_id:
-            return False
-        return greeter.is_alone and claim.standing >= Standing.UNNAMED
 
     def _judge_older_release(
         self, greeter: Greeter, connection: PeerConnection, hello: Hello
@@ -474,7 +466,7 @@ class Mesh:
         if theirs is None or not theirs.exchanges_verdicts:
             claim = claim._replace(landmarks=())
         return Hello(
-            me.cluster_id if theirs is None else theirs.cluster_id,
+            me.cluster_id,
             me.member_id,
             target,
             me.life,
@@ -482,7 +474,49 @@ class Mesh:
             urls=() if own is None else own.urls,
             reads=NEWEST_KIND,
             replaces=greeter.driver.node.config.replaces_directories,
+            reads_introductions=True,
         )
+
+    # Strangers.
+
+    def _called_by_stranger(
+        self, greeter: Greeter, connection: PeerConnection, hello: Hello
+    ) -> None:
+        """Hear a peer that has dialled this member with other ids, and tell it who answers here."""
+        contacts, urls = self.roster.contacts, set(hello.urls)
+        listed = next((each.id for each in contacts.values() if urls.intersection(each.urls)), 0)
+        peer = listed or hello.sender
+        if hello.claim is None or not (peer and hello.target):
+            return
+        if self.me.is_pinned or may_connect_as(connection.info, peer, contacts):
+            self._meet(greeter, peer, hello, is_answer=False)
+            if hello.reads_introductions:
+                # Two machines can claim one URL, such as the default: it is no place for the other.
+                connection.introduce(self._greeting(0 if listed == self.me.member_id else listed))
+
+    def _refused_by_stranger(
+        self, greeter: Greeter, connection: PeerConnection, contact: Contact
+    ) -> None:
+        """Hear the peer that has refused this member's ids at the address of `contact`."""
+        hello = connection.introduction
+        if hello is not None and hello.claim is not None:
+            hello = evolve(hello, urls=hello.urls or contact.urls)
+            self._meet(greeter, contact.id, hello, is_answer=True)
+        elif connection.refusal is not Refusal.REMOVED_MEMBER and greeter.claim().is_blank:
+            # A release up to 0.2.0 does not say whether it has a history.
+            unknown = Hello(0, contact.id, 0, 0, urls=contact.urls)
+            self._meet(greeter, contact.id, unknown, is_answer=False)
+
+    def _meet(self, greeter: Greeter, peer: int, hello: Hello, *, is_answer: bool) -> None:
+        me, roster = self.me, self.roster
+        if (hello.cluster_id, hello.target) == (me.cluster_id, me.member_id):
+            return  # It has this member's ids right, so the usual greeting decides.
+        if hello.life == me.life:
+            return  # The address of another member leads to this one.
+        is_known = hello.target in {0, *roster.known, *roster.removed}
+        is_foreign = hello.cluster_id != me.cluster_id or not is_known
+        greeter.meet_stranger(peer, hello, is_foreign=is_foreign, is_answer=is_answer)
+        self._after_greeting(greeter, evolve(hello, sender=peer))
 
     # What follows from greetings.
 
@@ -494,17 +528,20 @@ class Mesh:
     def _after_greeting(self, greeter: Greeter, hello: Hello) -> None:
         """Log the dispute that a greeting has shown, close outdated links, restart if needed."""
         self._report(greeter)
-        if (dispute := greeter.disputes.get(hello.sender)) is not None and not greeter.departure:
+        self._log_dispute(greeter, hello.sender, hello.urls)
+        self._judge_links(greeter)
+        self._depart(greeter)
+
+    def _log_dispute(self, greeter: Greeter, peer: int, urls: tuple[str, ...]) -> None:
+        if (dispute := greeter.disputes.get(peer)) is not None and not greeter.departure:
             self.log.warn_every(
                 LOST_QUORUM_LOG_MS,
                 ADVICE[dispute.matter],
-                member=f"{hello.sender:x}",
-                urls=hello.urls,
+                member=f"{peer:x}",
+                urls=urls,
                 its_applied_index=dispute.claim.applied_index,
                 applied_index=greeter.driver.node.state.applied_index,
             )
-        self._judge_links(greeter)
-        self._depart(greeter)
 
     def _review(self, greeter: Greeter) -> None:
         greeter.review(self._now_ms)
@@ -526,8 +563,9 @@ class Mesh:
             return
         by = greeter.departure.by
         known = {by.id: by} if by.urls else {}
-        known |= {each: contact for each, contact in self.roster.contacts.items() if contact.urls}
-        known.pop(self.me.member_id, None)
+        if not greeter.departure.member_id:  # A stranger's cluster has other ids for them too.
+            known |= {each: one for each, one in self.roster.contacts.items() if one.urls}
+            known.pop(self.me.member_id, None)
         greeter.forgotten(tuple(known.values()))
         self._report(greeter)
 
@@ -612,7 +650,7 @@ class Mesh:
             peer.is_dialling = False
             if isinstance(result, str):
                 self._removal.withdrawn(contact.id)
-                self._unreached(contact.id)
+                self._unreached(contact)
                 self._schedule_retry(peer, contact, result)
             elif self._is_closed or peer.connection is not None:
                 result.abandon()
@@ -648,14 +686,17 @@ class Mesh:
             return
         peer.is_dialling = False
         is_certain = self.me.is_pinned or speaks_for(connection.info, member, self.roster.contacts)
+        if is_certain and connection.refusal in _FOR_IDS and self.greeter is not None:
+            self._refused_by_stranger(self.greeter, connection, contact)
         says_removed = connection.refusal is Refusal.REMOVED_MEMBER and is_certain
         counts = says_removed and self._removal.reported(
             member, was_started=bool(contact.name), is_certified=connection.info.is_secure
         )
         if not counts:
             self._removal.withdrawn(member)
-            if connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
-                self._unreached(member)
+            is_greeted = connection.verdict is not None
+            if not is_greeted and connection.refusal not in (Refusal.NOT_NAMED, Refusal.CONNECTED):
+                self._unreached(contact)
         self._schedule_retry(peer, contact, connection.reason)
 
     def _judge_removal(self) -> None:
@@ -665,9 +706,11 @@ class Mesh:
             for member in sorted(self._removal.reporters):
                 self._arrivals.removed(member)
 
-    def _unreached(self, member: int) -> None:
-        if self.greeter is not None:
-            self.greeter.unreached(member)
+    def _unreached(self, contact: Contact) -> None:
+        if (greeter := self.greeter) is not None:
+            greeter.unreached(contact.id)
+            if greeter.conduct is Conduct.ABSTAINS:
+                self._log_dispute(greeter, contact.id, contact.urls)
 
     def _schedule_retry(self, peer: _Peer, contact: Contact, reason: str) -> None:
         peer.due_ms = self._now_ms + peer.backoff.failed()

@@ -5,8 +5,9 @@
     k8s-dqlite's way    the joining member asks to be added, as a learner, and may ask again
 
 Rule: only configuration files of this member exist yet, so after any failure it can be started
-again. k8s-dqlite's members retry until a member answers; etcd's fail at once if none does, since
-their manifest restarts them.
+again. k8s-dqlite's members retry until a member answers; etcd's fail if none does, since their
+manifest restarts them. Before either, a member listens for those that dial its address: all that
+its configuration names may have left the cluster.
 
 The answer is written to the file `join` before any other file of the member, and stays there until
 the member has applied the log entry that adds it: a joining member must never mistake its empty log
@@ -17,7 +18,8 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing
 from functools import partial
 from typing import Any, Final, cast
 
@@ -25,7 +27,12 @@ import trio
 
 from net.disk import RealDisk
 from net.observe.telemetry import Logger
-from server.cluster.admin_client import Place, ReachError, ask, ask_whole, view_of
+from net.peers.callers import urls_of_callers
+from net.peers.limits import ASK_MS
+from net.transport.listen import ListenError, Role, listen
+from net.transport.tls import ServerTls, TlsConfigError
+from server.cluster.admin_client import Place, ReachError, RefusedError, ask, ask_whole, view_of
+from server.cluster.peer_port import peer_tls
 from server.configuration.atomic_files import replace_file
 from server.configuration.clustering import Joined, Joining, KnownMember
 from server.configuration.config import Config
@@ -44,6 +51,10 @@ class JoinError(Exception):
     """This member cannot join its cluster; the text says why and what to do."""
 
 
+class NoAnswerError(JoinError):
+    """No member that the configuration names has a member list."""
+
+
 async def join(config: Config, log: Logger, *, in_thread: _Ask | None = None) -> Joined:
     """Return the IDs of this member and its cluster, and the members. Raises JoinError.
 
@@ -51,11 +62,13 @@ async def join(config: Config, log: Logger, *, in_thread: _Ask | None = None) ->
     """
     call: _Ask = in_thread or trio.to_thread.run_sync
     if config.joining is None:
-        return await call(partial(listed, config))
+        return await call(partial(_or_called, partial(listed, config), config, log))
     told = ""
     while True:
         try:
-            return await call(partial(added, config, config.joining))
+            ask_them = partial(added, config, config.joining)
+            # A first failure is logged at once, and often passes.
+            return await call(partial(_or_called, ask_them, config, log) if told else ask_them)
         except ReachError as fault:
             if str(fault) != told:
                 told = str(fault)
@@ -108,16 +121,12 @@ def listed(config: Config) -> Joined:
         if not mine[0].name:
             # A member that ran before keeps its first list, while the cluster has changed since.
             _check_counts(config, members)
-        if mine[0].name and not mine[0].is_named:
-            raise JoinError(
-                f"member {mine[0].id:x} has already been bootstrapped: its data is not in "
-                f"{config.data_dir}; remove it from the cluster and add it anew"
-            )
+        _check_replaceable(config, mine[0])
         return Joined(cluster_id, mine[0].id, members)
     if without_this:
         raise JoinError(_unknown(config, without_this))
     told = "; ".join(faults) or "--initial-cluster names no other member"
-    raise JoinError(
+    raise NoAnswerError(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from "
         f"the given URLs: {told}"
     )
@@ -129,7 +138,56 @@ def listed_by_any(config: Config) -> Joined | None:
     It asks those that its flags, its `cluster.yaml` or its copy of the trust store name.
     """
     own = set(config.advertise_peer)
-    for url in dict.fromkeys(each for each in _known_urls(config) if each not in own):
+    return _listed_at(
+        config, dict.fromkeys(each for each in _known_urls(config) if each not in own)
+    )
+
+
+def _or_called(ask_them: Callable[[], Joined], config: Config, log: Logger) -> Joined:
+    """Return the answer of the configured members, or else of one that dials this member."""
+    try:
+        return ask_them()
+    except RefusedError:
+        raise
+    except (NoAnswerError, ReachError):
+        joined = _listed_by_caller(config, log)
+        if joined is None:
+            raise
+    _check_replaceable(config, next(each for each in joined.members if each.id == joined.member_id))
+    return joined
+
+
+def _listed_by_caller(config: Config, log: Logger) -> Joined | None:
+    """Listen on the peer port for `ASK_MS`, and ask those that dial it."""
+    schemes = tuple(f"{url.partition('://')[0]}://" for url in config.advertise_peer)
+    with ExitStack() as stack:
+        try:
+            options = peer_tls(config)
+            tls = None if options is None else ServerTls(options, log, alpn=())
+            listeners = [
+                stack.enter_context(
+                    closing(listen(url, Role.PEER, tls=tls if url.is_secure else None))
+                )
+                for url in config.listen_peer
+            ]
+        except (ListenError, TlsConfigError) as fault:
+            log.warn("cannot listen for members that dial this one", error=str(fault))
+            return None
+        urls = stack.enter_context(closing(urls_of_callers(listeners, ASK_MS / 1000, log)))
+        return _listed_at(config, (url for url in urls if url.startswith(schemes)))
+
+
+def _check_replaceable(config: Config, own: KnownMember) -> None:
+    if own.name and not own.is_named:
+        raise JoinError(
+            f"member {own.id:x} has already been bootstrapped: its data is not in "
+            f"{config.data_dir}; remove it from the cluster and add it anew"
+        )
+
+
+def _listed_at(config: Config, urls: Iterable[str]) -> Joined | None:
+    own = set(config.advertise_peer)
+    for url in urls:
         try:
             cluster_id, members = _listing(config, url)
         except (ReachError, KeyError, TypeError, ValueError):
@@ -142,6 +200,7 @@ def listed_by_any(config: Config) -> Joined | None:
 def added(config: Config, joining: Joining) -> Joined:
     """Ask the members to add this one, until one answers. Raises ReachError."""
     faults: list[str] = []
+    error = ReachError
     scheme = config.advertise_peer[0].partition("://")[0]
     for address in joining.addresses:
         place = peer_place(config, f"{scheme}://{address}")
@@ -150,13 +209,14 @@ def added(config: Config, joining: Joining) -> Joined:
             answer = ask(place, "POST", "/control/join", fields, timeout_s=ASK_S_MAX)
             view = view_of(answer, place)
         except ReachError as fault:
+            error = RefusedError if isinstance(fault, RefusedError) else error
             faults.append(str(fault))
             continue
         if view.joined is None:
             faults.append(f"{place.url}: this is not the answer of a member.")
             continue
         return Joined(view.cluster_id, view.joined, view.members)
-    raise ReachError(" ".join(faults))
+    raise error(" ".join(faults))
 
 
 def peer_place(config: Config, url: str) -> Place:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 from typing import Final, Literal, NamedTuple
 
-from core.cluster.disputes import Matter
+from core.cluster.disputes import FORKS, Matter
 from core.model.limits import LEASE_COST_BYTES, VERSION_COST_BYTES
 from net.store.escaping import printable
 from server.configuration.memory import NEAR_LIMIT_PERCENT, size_text
@@ -38,6 +38,7 @@ CLOCK_OFFSET_MS_MAX: Final = 1_000
 ARCHIVE_LATE_S: Final = 120
 CERTIFICATE_WARNING_S: Final = 30 * DAY_S
 _NEED_CONSENT: Final = (Matter.CONSENT, Matter.OTHER_NEEDS_CONSENT)
+_STRANGERS: Final = (Matter.OTHER_CLUSTER, Matter.NOT_ADDED)
 _LATELY: Final = f"in the last {span_text(RECENT_S)}"
 
 
@@ -338,7 +339,7 @@ def _histories(facts: Facts) -> Iterator[Finding]:
     sides: dict[str, tuple[int, int, bool]] = {}
     for own in facts.reports:
         for other in own.refused:
-            if other.matter in (Matter.TWO_HISTORIES, Matter.BEGAN_ALONE):
+            if other.matter in FORKS:
                 sides[own.id] = own.applied_index, own.applied_term, bool(own.leader)
                 claimed = other.applied_index, other.applied_term, other.has_leader
                 sides.setdefault(other.member, claimed)
@@ -353,7 +354,9 @@ def _histories(facts: Facts) -> Iterator[Finding]:
         "critical", "histories",
         f"The cluster has two histories, and each may hold writes that the other lacks: {told}.",
         "Choose one. To keep one that serves, run `trine rejoin DIR` on each member of the other. "
-        "To keep one without a quorum, stop all members, and see `trine recover --help`.",
+        "To keep one without a quorum, stop all members, and see `trine recover --help`. If they "
+        "were restored from different data or at different revisions, stop all, and run the same "
+        "restore on each.",
     )  # fmt: skip
 
 
@@ -362,11 +365,25 @@ def _refusals(facts: Facts) -> dict[str, str]:
     found: dict[str, str] = {}
     for own in facts.reports:
         for other in own.refused:
-            is_own = other.matter in (Matter.OUTDATED, Matter.CONSENT)
+            is_own = other.matter in (Matter.OUTDATED, Matter.CONSENT, Matter.NOT_ADDED)
             member = own.id if is_own else other.member
             if found.get(member) not in _NEED_CONSENT:
                 found[member] = other.matter
     return found
+
+
+def _way_back_to_copies(facts: Facts) -> str:
+    """Name the command that lets old copies elect the newest member, if they make a quorum."""
+    voters = {each.id for each in facts.members if each.role == VOTER}
+    filled = [each for each in facts.reports if each.id in voters and each.applied_index]
+    accepted = [each for each in filled if each.id not in _refusals(facts)]
+    if not accepted or len(accepted) == len(filled) or len(filled) <= len(voters) // 2:
+        return ""
+    newest = max(accepted, key=lambda each: (each.applied_term, each.applied_index))
+    return (
+        " If you have put copies back on purpose, run `trine rejoin --accept-copies DIR` on "
+        f"{facts.label_of(newest.id)}: writes that it lacks are lost."
+    )
 
 
 def _directories(facts: Facts) -> Iterator[Finding]:
@@ -374,15 +391,18 @@ def _directories(facts: Facts) -> Iterator[Finding]:
         problem = f"{facts.label_of(member)} has lost its data directory, or runs on an old one."
         if matter in _NEED_CONSENT:
             remedy = "Automatic replacement is off. Run `trine rejoin DIR` on its machine."
-        elif matter in (Matter.TWO_HISTORIES, Matter.BEGAN_ALONE):
+        elif matter in FORKS:
             continue
+        elif matter in (Matter.NOT_ADDED, Matter.OTHER_NOT_ADDED):
+            problem = f"{facts.label_of(member)} is empty, and the cluster with the data lacks it."
+            remedy = "Run `trine member add` on that cluster; the members' logs have the URLs."
         elif facts.leader:
             remedy = "Wait: the leader replaces it, and the member keeps its old files."
         else:
             remedy = (
                 "Only a leader can replace it. If a volume is not mounted, stop that member and "
                 "mount it. If a majority has lost its data, see `trine recover --help`."
-            )
+            ) + _way_back_to_copies(facts)
         yield Finding("warning", "directory", problem, remedy, member)
     explained = _refusals(facts).keys() | _held_back(facts)
     for own in facts.reports:
@@ -416,6 +436,13 @@ def _silence(facts: Facts, member: Member) -> Finding:
             return Finding("note", "version", problem, "Complete the upgrade.")
         remedy = "Check whether it is overloaded, and whether new connections reach its peer port."
         return Finding("warning", "silent", problem, remedy)
+    if any(
+        one.member == member.id and one.matter in _STRANGERS
+        for each in facts.reports
+        for one in each.refused
+    ):
+        problem = f"A member of another cluster runs at the address of {name}."
+        return Finding("warning", "down", problem, "Keep its directory: it may have your data.")
     if not member.name:
         problem = f"The member {name} was added, but has never started."
         return Finding("warning", "down", problem, f"Start it, or run {remove}.")

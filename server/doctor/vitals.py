@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 
-from core.cluster.disputes import Matter
+from core.cluster.disputes import FORKS
 from core.cluster.upgrading import HeldBack, held_back
 from core.management.tables import TrustedKey
 from core.mvcc.state import State
@@ -65,7 +65,7 @@ class Instruments:
         metrics.history_bytes = history_bytes(state)
         metrics.disk_available_bytes = self._free_bytes()
         metrics.memory_used_bytes, metrics.memory_limit_bytes, _ = memory_use()
-        metrics.two_histories = sum(each.matter == Matter.TWO_HISTORIES for each in self._refused())
+        metrics.two_histories = sum(each.matter in FORKS for each in self._refused())
         metrics.refuses_clients = int(self._greeter is not None and self._greeter.refuses_clients)
         metrics.lost_writes = len(list(folders_with_lost_writes(RealDisk(), self._config.data_dir)))
         metrics.clock_s = round(time.time())
@@ -126,7 +126,7 @@ class Instruments:
     def _refused(self) -> tuple[Refused, ...]:
         disputes = {} if self._greeter is None else self._greeter.disputes
         return tuple(
-            Refused(f"{peer:x}", matter, claim.applied_index, claim.applied_term, claim.has_leader)
+            Refused(f"{peer:x}", matter, claim.applied_index, claim.applied_term, claim.leader != 0)
             for peer, (matter, claim) in sorted(disputes.items())
         )
 

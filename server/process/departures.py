@@ -104,14 +104,15 @@ class Departures:
         greeter, departure = self._greeter, self._greeter.departure
         assert departure is not None, "INV-DATA-KEPT"
         members = tuple(KnownMember(each.id, each.name, each.urls) for each in contacts)
-        joined = Joined(departure.cluster_id, greeter.member_id, members)
+        joined = Joined(departure.cluster_id, departure.member_id or greeter.member_id, members)
         fields = {"cluster": f"{joined.cluster_id:x}", "told_by": f"{departure.by.id:x}"}
         if departure.step is Step.JOINS:
+            assert not self._is_on_new_files, "INV-DATA-KEPT"
             self._log.info("the cluster exists already; joining it", **fields)
             self._restart_with(partial(_leave, Return(joined, has_data=False)))
             return
         self._log.warn("the cluster has replaced the data directory of this member", **fields)
-        wanted = Rejoin(joined, greeter.claim().successor, departure.may_lose_writes)
+        wanted = Rejoin(joined, greeter.claim().successor)
         self._restart_with(lambda where, _: rejoin(where, wanted))
 
     def _restart_with(self, restart: Restart) -> None:

@@ -4,11 +4,10 @@ Rule: composition only. The log determines who the members are; the list of `--i
 the answer of the cluster that was joined, only counts for members without an applied entry.
 """
 
-import ssl
 from collections.abc import Callable, Mapping, Sequence, Set
 from random import Random
 
-from attrs import evolve, frozen
+from attrs import frozen
 
 from core.model.ids import Index
 from core.model.members import Member
@@ -33,6 +32,7 @@ from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
 from net.transport.tls import CertificateNames, DiallingTls, ServerTls, TlsOptions
+from server.cluster.peer_port import peer_tls as peer_tls
 from server.configuration.config import Config
 from server.directory.identity import cluster_id, member_id
 from server.directory.opening import (
@@ -50,19 +50,6 @@ def has_peers(config: Config) -> bool:
     """Whether the cluster has, or can get, other members. Without a peer URL none can connect."""
     is_joining = config.initial_cluster_existing or config.joined is not None
     return is_joining or len(config.initial_cluster) > 1 or config.listen_peer_given
-
-
-def peer_tls(config: Config) -> TlsOptions | None:
-    """Return the TLS options between members: always mutual, always TLS 1.3."""
-    if config.peer_tls is None:
-        return None
-    return evolve(
-        config.peer_tls,
-        client_cert_required=True,
-        min_version=ssl.TLSVersion.TLSv1_3,
-        max_version=None,
-        is_pinned=config.peer_pinned,
-    )
 
 
 def identity_of(config: Config) -> Identity:
@@ -121,8 +108,11 @@ def _call_ms(config: Config) -> int:
     The manifest of a first member names it alone. If it lost its disk, the members of its old
     cluster connect to its address. On a loopback address there cannot be any.
     """
-    hosted = hosts(config.advertise_peer)
-    return 0 if all(map(is_loopback, hosted)) else CALL_MS
+    return CALL_MS if _is_remote(config) else 0
+
+
+def _is_remote(config: Config) -> bool:
+    return not all(map(is_loopback, hosts(config.advertise_peer)))
 
 
 def lone_engine(config: Config) -> Engine:
@@ -258,6 +248,8 @@ def peers_over(
     first = first_contacts(config, restored_for(opened.driver.store))
     roster = LogRoster(opened.driver, first)
     greeter, changed = opened.greeter, maintenance.on_directory_change
+    if greeter is not None:
+        greeter.is_remote, greeter.has_old_files = _is_remote(config), bool(where.home)
     mesh = Mesh(me, roster, dialler, log, bits, clock_us, greeter, on_directory_change=changed)
     inputs = [] if greeter is None else greeter.inputs
     peers = MemberPeers(mesh, opened.driver.metrics, log, mesh.contradicted, inputs=inputs)

@@ -76,13 +76,13 @@ _CASES: Final = {
     "named later": _Case(_SOUND._replace(incarnation=24, named_at=_AT + 1), Verdict.COUNTS),
     "founds again": _Case(_BLANK, Verdict.OUTDATED, 222),
     "unnamed": _Case(_BLANK._replace(standing=Standing.UNNAMED), Verdict.WAITS, 222),
-    "began alone": _Case(_IDLE._replace(began_alone=True), Verdict.OTHER_HISTORY, 222),
+    "began alone": _Case(_IDLE._replace(began_alone=True), Verdict.OTHER_HISTORY),
     "another history": _Case(_FORK, Verdict.OTHER_HISTORY),
     "the same without writes": _Case(_FORK._replace(has_writes=False), Verdict.OTHER_HISTORY, 222),
     "another leader of the term": _Case(_SOUND._replace(leader=3), Verdict.OTHER_HISTORY),
     "names the judge otherwise": _Case(_IDLE._replace(names_you=(12, 3)), Verdict.OTHER_HISTORY),
     "named otherwise": _Case(_IDLE._replace(named_at=_AT), Verdict.OTHER_HISTORY),
-    "a backup": _Case(_RESTORED, Verdict.OTHER_LINEAGE, 222),
+    "a backup": _Case(_RESTORED, Verdict.OTHER_LINEAGE),
     "a backup that has more": _Case(_RESTORED._replace(applied_index=21), Verdict.OTHER_LINEAGE),
 }
 _OTHER: Final = (Verdict.OTHER_HISTORY, Verdict.OTHER_LINEAGE)
@@ -170,7 +170,7 @@ class DisputesFuzzer(Fuzzer):
         elif verdict in (Verdict.COUNTS, Verdict.WAITS) and (may or not is_lost):
             due = None
         same("advice", matter_of(view, claim, verdict, Verdict.COUNTS, they_replace=True), due)
-        if is_lost or verdict is Verdict.OUTDATED or claim.began_alone:
+        if is_lost or verdict is Verdict.OUTDATED:
             alone = view._replace(own=_OWN._replace(leader=0, has_leader=False), leads=False)
             found = matter_of(alone, claim, verdict, Verdict.COUNTS, they_replace=True)
             same("advice without a leader", found, Matter.NO_LEADER)
@@ -214,7 +214,7 @@ class DisputesFuzzer(Fuzzer):
             (_EMPTY, Verdict.COUNTS, None, Doubt.NONE),
             (_FORK, Verdict.OTHER_HISTORY, forked, Doubt.FORKED),
             (_FORK._replace(has_writes=False), Verdict.OTHER_HISTORY, refused, Doubt.UNFIT),
-            (_RESTORED, Verdict.OTHER_LINEAGE, refused, Doubt.BESIDE),
+            (_RESTORED, Verdict.OTHER_LINEAGE, forked, Doubt.BESIDE),
         )
         self.note(own, theirs, "; the leader replaces:", replaces, "; trine rejoin:", consents)
         view = LocalView({}, own.applied_index, own._replace(is_given_up=consents))
@@ -227,24 +227,25 @@ class DisputesFuzzer(Fuzzer):
     def _conduct(self) -> None:
         doubt, sole = self.pick(*Doubt), _IDLE._replace(is_sole_voter=True)
         serves, apart, abstains = Conduct.SERVES, Conduct.STANDS_APART, Conduct.ABSTAINS
+        follows = Conduct.FOLLOWS
         own, by_doubt = self.pick(
-            (_SOUND, (serves, serves, serves, serves, abstains)),
-            (_IDLE, (serves, apart, apart, abstains, abstains)),
-            (sole, (serves, serves, apart, abstains, abstains)),
+            (_SOUND, (serves, serves, serves, serves, serves, abstains)),
+            (_IDLE, (follows, serves, apart, apart, abstains, abstains)),
+            (sole, (follows, serves, serves, apart, abstains, abstains)),
         )
         self.note(doubt, own)
-        same("conduct", conduct.conduct_of({doubt}, own, asks=False), due := by_doubt[doubt])
-        lapses = own is _SOUND or doubt in (Doubt.NONE, Doubt.BESIDE)
+        same("conduct", conduct.conduct_of({doubt}, own, asks=False), due := by_doubt[doubt + 1])
+        lapses = own is _SOUND or doubt in (Doubt.VOUCHED, Doubt.NONE, Doubt.BESIDE)
         same("the doubt lapses", conduct.lapses(doubt, own), lapses)
         own = own._replace(last_index=_AT + 1)
         past, naming = self.pick(*enumerate((Naming.NAMED, Naming.REPLAYS, Naming.LACKS_ENTRY)))
         posture = conduct.posture_of(due, own, _AT + past)
-        withholds = past == 2 or due is abstains or (own.is_sole_voter and due is apart)
+        withholds = past == 2 or due in (abstains, follows) or (own.is_sole_voter and due is apart)
         same("posture", tuple(posture), (due, naming, withholds))
         same("it refuses clients", posture.refuses_clients, past > 0 or due is not serves)
         answered, unreached = ({1} if self.odds(0.5) else set[int]() for _ in range(2))
         found = [conduct.must_ask(each, {1}, answered, unreached) for each in (sole, _BLANK, _IDLE)]
-        same("who waits", found, [not answered, not (answered or unreached), False])
+        same("who waits", found, [not answered, not answered, False])
 
     def _mark(self) -> None:
         terms: Sequence[int] = [0, *sorted(self.chance.choices(range(1, 6), k=8))]

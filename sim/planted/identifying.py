@@ -38,7 +38,7 @@ from sim.tier_1.papers import Papers
 IDENTIFYING = Catalogue()
 
 
-def _never(*_: object) -> bool:
+def _never(*_: object, **__: object) -> bool:
     return False
 
 
@@ -172,7 +172,7 @@ def clusters_founded_twice_are_one() -> Generator[None]:
     members=3,
     directed=_played(
         "contradicted_member_returns",
-        *(fault(6_000 + 200 * n, "transfer", member=1 + n % 2) for n in range(15)),
+        *(fault(16_000 + 200 * n, "transfer", member=1 + n % 2) for n in range(15)),
     ),
 )
 def contradicted_members_go_on() -> Generator[None]:

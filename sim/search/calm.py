@@ -9,10 +9,16 @@ from itertools import permutations
 from typing import TypeAlias
 
 from core.cluster.conduct import Conduct
-from sim.search.checks import BeyondRulesError, BrokenError, Guarantee, is_other_history
+from sim.search.checks import (
+    BeyondRulesError,
+    BrokenError,
+    Guarantee,
+    acknowledged,
+    is_other_history,
+)
 from sim.search.cluster import Act, Cluster
 from sim.search.logs import Log
-from sim.search.states import Node, World, letter
+from sim.search.states import Flaw, Node, World, letter
 
 ROUNDS_MAX = 40
 """After so many rounds a cluster that still changes is taken to do so for ever."""
@@ -50,6 +56,7 @@ class Calm:
         world = self.run(world._replace(copies=frozenset()), everyone)
         if world in self._judged:
             return
+        self._check_empty_stores(world)
         self._check_noticed(world)
         leader = self._leader(world)
         if outside := self._outside(world, leader):
@@ -59,6 +66,22 @@ class Calm:
             if leader is not None:
                 self._check_rejoining(world, leader)
         self._judged.add(world)
+
+    def _check_empty_stores(self, world: World) -> None:
+        for one, other in permutations(world.nodes, 2):
+            log = one.disk.log
+            is_empty = one.leader and self._serves(one) and not (log.writes or log.lineage)
+            meet = one.id in other.disk.log.table or other.id in log.table
+            if (
+                is_empty
+                and meet
+                and other.disk.applied.writes & acknowledged(world, other)
+                and not other.disk.is_given_up
+            ):
+                raise BrokenError(
+                    Guarantee.NO_EMPTY_STORE,
+                    f"{letter(one.id)} serves an empty store beside {letter(other.id)}",
+                )
 
     def _check_noticed(self, world: World) -> None:
         for one, other in permutations(world.nodes, 2):
@@ -78,8 +101,10 @@ class Calm:
 
     def _check_rejoining(self, world: World, kept: Node) -> None:
         for each in world.nodes:
-            if is_other_history(world, each, kept.disk.log):
+            if _may_differ(world, each, kept):
                 world = self._perform(Act(self._cluster.give_up, (each.id,)), world)
+            elif each.disk.is_given_up:
+                world = self._perform(Act(self._cluster.keep, (each.id,)), world)
         world = self.run(world, tuple(each.id for each in world.nodes))
         leader = self._leader(world)
         if outside := self._outside(world, leader):
@@ -190,9 +215,14 @@ def _have_one_past(one: Log, other: Log) -> bool:
 def _may_wait(world: World, leader: Node | None) -> bool:
     """Whether only an operator can decide: between two histories, or without a sound quorum."""
     if leader is not None:
-        return any(_has_other_writes(world, each, leader) for each in world.nodes)
+        # A leader draws no stranger into a cluster that the operator has given up.
+        has_strangers = len({each.disk.ids.cluster for each in world.nodes}) > 1
+        is_given_up = leader.disk.is_given_up and has_strangers
+        return is_given_up or any(_has_other_writes(world, each, leader) for each in world.nodes)
     if any(_has_other_writes(world, one, other) for one, other in permutations(world.nodes, 2)):
         return True
+    if any(each.disk.accepts_copies for each in world.nodes):
+        return False
     newest = max((each.disk.log for each in world.nodes), key=lambda log: log.age)
     sound = frozenset(
         node.id
@@ -205,9 +235,15 @@ def _may_wait(world: World, leader: Node | None) -> bool:
 
 def _has_other_writes(world: World, node: Node, other: Node) -> bool:
     """Whether a directory may have writes, and is of another history than another."""
-    disk = node.disk
-    may_have = bool(disk.log.writes) or disk.applied is not disk.log
-    return may_have and is_other_history(world, node, other.disk.log)
+    log = node.disk.log
+    return bool(log.writes or log.lineage) and _may_differ(world, node, other)
+
+
+def _may_differ(world: World, node: Node, other: Node) -> bool:
+    """Whether a directory is of another history, or is a copy that can have served alone unseen."""
+    log, theirs = node.disk.log, other.disk.log
+    is_alone = node.disk.flaw is Flaw.COPY and len(log.table) == 1 < len(theirs.table)
+    return is_alone or is_other_history(world, node, theirs)
 
 
 def _trouble(leader: Node | None, outside: list[int]) -> str:

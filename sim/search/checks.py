@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from enum import Enum
 
-from sim.search.logs import NO_LOG, Log
+from sim.search.logs import DRAWN, NO_LOG, Log
 from sim.search.states import Excuse, Flaw, Node, World, letter
 
 
@@ -16,6 +16,8 @@ class Guarantee(Enum):
     ONE_HISTORY = "one history is committed, outside the stated exceptions"
     NOTICED = "members with different histories notice it when they meet"
     HEALS = "the cluster heals once faults stop"
+    NO_EMPTY_STORE = "no member serves an empty store while one with the data can reach it"
+    WRITES_SERVED = "no acknowledged write leaves service without consent"
 
 
 class BrokenError(Exception):
@@ -35,6 +37,8 @@ def is_other_history(world: World, node: Node, log: Log) -> bool:
     own = node.disk.log
     if not (own.table and log.table):
         return False
+    if own.prefixes[own.lineage + 1].entry != log.prefixes[log.lineage + 1].entry:
+        return True  # Other founders.
     if own.lineage != log.lineage or log.has_rival_in(own):
         return True
     first = next((each for each in own.prefixes if not log.agrees_with(each)), None)
@@ -55,6 +59,8 @@ def knows_better(witness: Node, node: Node) -> bool:
         return False
     met, row = theirs.known[node.id].met, theirs.applied.table.get(node.id)
     if disk.flaw is Flaw.FOUNDS_AGAIN:
+        if disk.ids != theirs.ids._replace(token=theirs.log.tokens.get(node.id, DRAWN)):
+            return bool(theirs.log.writes) and not disk.log.writes
         if list(disk.log.table) == [node.id]:
             return theirs.log.last_index > witness.founding_index
         is_replaced = row is not None and row.incarnation not in (0, disk.incarnation)
@@ -134,16 +140,28 @@ def check_leaving(world: World, node: Node, told_by: Node) -> None:
         return
     if _is_sound_in(world, node, told_by.disk.log):
         raise BrokenError(Guarantee.SOUND_STAYS, f"{name} gives up a sound directory")
-    if disk.began_alone and list(disk.log.table) == [node.id]:
-        return
-    held = {write for each in world.histories for write in each.writes} & disk.log.writes
-    held -= disk.log.prefixes[disk.log.lineage].writes  # A backup has those.
-    for other in world.nodes:
-        if other.id != node.id:
-            held -= other.disk.log.writes
-    if held:
+    held = acknowledged(world, node)
+    others = (each.disk.log.writes for each in world.nodes if each.id != node.id)
+    if held.difference(*others):
         raise BrokenError(
             Guarantee.LAST_HOLDER, f"{name} gives up the last copy of an acknowledged write"
+        )
+    if (held & disk.applied.writes) - told_by.disk.log.writes:
+        raise BrokenError(Guarantee.WRITES_SERVED, f"{name} joins a history without its writes")
+
+
+def acknowledged(world: World, node: Node) -> frozenset[Log]:
+    """Return the acknowledged writes in a directory."""
+    return node.disk.log.writes & {write for each in world.histories for write in each.writes}
+
+
+def check_stopping(world: World, node: Node, told_by: Node) -> None:
+    """Raise BrokenError if a leader that no fault has touched stops for a history with less."""
+    lacks = acknowledged(world, node) - told_by.disk.log.writes
+    if node.leads and not (node.disk.flaw or node.disk.is_given_up) and lacks:
+        raise BrokenError(
+            Guarantee.WRITES_SERVED,
+            f"{letter(node.id)} stops serving writes that {letter(told_by.id)} lacks",
         )
 
 

@@ -12,7 +12,7 @@ from functools import partial
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple, cast
 
-from core.cluster import conduct, incarnations
+from core.cluster import conduct, incarnations, strangers
 from sim.environment.swapping import swapped
 from sim.search import shell
 
@@ -88,7 +88,7 @@ def _hashable(value: object) -> object:
 def clauses() -> list[Clause]:
     """Return all clauses of the rules, in the order of their source."""
     found: list[Clause] = []
-    for module in (incarnations, conduct):
+    for module in (incarnations, conduct, strangers):
         for each in vars(module).values():
             if isinstance(each, FunctionType) and each.__module__ == module.__name__:
                 found += _clauses_of(inspect.unwrap(each))  # A wrapper takes old keywords.

@@ -6,11 +6,11 @@ from typing import Any, NamedTuple
 
 from core.model.members import MemberRole
 from core.model.operations import MemberAdd, MemberPublish, MembersChange
-from sim.search.checks import check_held_back, check_leaving, knows_better
-from sim.search.logs import Entry
+from sim.search.checks import check_held_back, check_leaving, check_stopping, knows_better
+from sim.search.logs import DRAWN, Entry
 from sim.search.raft import Raft
-from sim.search.shell import Shell, founded
-from sim.search.states import Directory, End, Excuse, Flaw, Greeting, Known, Node, World
+from sim.search.shell import Shell, founded, noted
+from sim.search.states import Directory, End, Excuse, Flaw, Greeting, Ids, Known, Node, World
 
 
 class Act(NamedTuple):
@@ -50,7 +50,14 @@ class Cluster:
         return self._run(world, sender, receiver, greeting, delayed)
 
     def _run(self, world: World, one: Node, two: Node, begun: Greeting | None, stop: int) -> World:
-        first, second, greeting = self._exchanged(one, two, begun, stop)
+        if (begun is not None and begun.sent > 1) or not self.shell.refuses_ids(two, one):
+            first, second, greeting = self._exchanged(one, two, begun, stop)
+        elif begun is None:
+            second = self._meet(world, two, one, is_answer=False)
+            answering = second if second.life == two.life else two
+            first, greeting = self._meet(world, one, answering, is_answer=True), None
+        else:
+            return world
         if greeting is not None:
             world = world._replace(greetings=world.greetings | {greeting})
         if first is one and second is two:
@@ -60,7 +67,20 @@ class Cluster:
                 check_leaving(world, node, other)
             elif self.shell.conduct(after).refuses_clients:
                 check_held_back(world, after, other)
+                if not self.shell.conduct(node).refuses_clients:
+                    check_stopping(world, node, other)
         return world.with_nodes(first, second)
+
+    def _meet(self, world: World, node: Node, other: Node, *, is_answer: bool) -> Node:
+        is_bound = any(
+            each.leader
+            and node.id in each.disk.log.table
+            and not self.shell.refuses_ids(node, each)
+            for each in world.nodes
+        )
+        claim = self.shell.own(other)
+        node = noted(node, End(other.id, claim=claim, knows_better=knows_better(other, node)))
+        return self.shell.meet(node, other, is_answer=is_answer, is_bound=is_bound)
 
     def _exchange(
         self, one: Node, two: Node, greeting: Greeting | None, stop: int
@@ -134,7 +154,10 @@ class Cluster:
 
     def add(self, world: World, leader: int, member: int, role: int = MemberRole.JOINING) -> World:
         """Add a member, as an operator does."""
-        followers = tuple(world.linked_to(leader))
+        followers, new = tuple(world.linked_to(leader)), world.node(member)
+        if not (new.founders or new.disk.log.table):  # It asks for its ids before it starts.
+            ids = world.node(leader).disk.ids._replace(token=DRAWN)
+            world = world.with_nodes(new.with_disk(new.disk._replace(ids=ids)))
         return self.propose(world, leader, MemberAdd(member, (), role, len(world.nodes)), followers)
 
     # Faults, and an operator's commands.
@@ -166,9 +189,18 @@ class Cluster:
         return _restarted(world, self.shell.started(world.node(member), disk))
 
     def restore(
-        self, world: World, members: tuple[int, ...], founders: frozenset[int], source: int
+        self,
+        world: World,
+        members: tuple[int, ...],
+        founders: frozenset[int],
+        source: int,
+        salt: int = 0,
+        token: int = 0,
     ) -> World:
-        """Restart members on a backup of another, restored for a cluster of these founders."""
+        """Restart members on a backup of another, restored for a cluster of these founders.
+
+        With a `salt` the cluster id is not that of the flags, and with a `token` no id is.
+        """
         backup = world.node(source).disk
         log = backup.applied.plus(Entry(backup.applied.last_term, is_restore=True))
         for each in members:
@@ -180,6 +212,7 @@ class Cluster:
                 applied_index=log.last_index,
                 base=log.last_index,
                 term=log.last_term,
+                ids=Ids(founders, salt or token, token),
             )
             world = _restarted(world, self.shell.started(node, founded(disk, founders)))
         return world._replace(excuses=world.excuses | {Excuse.OPERATOR})
@@ -189,6 +222,17 @@ class Cluster:
         node = world.node(member)
         world = world._replace(excuses=world.excuses | {Excuse.OPERATOR})
         return world.with_nodes(node.with_disk(node.disk._replace(is_given_up=True)))
+
+    def keep(self, world: World, member: int) -> World:
+        """Run `trine rejoin --cancel` on the directory of a running member."""
+        node = world.node(member)
+        return world.with_nodes(node.with_disk(node.disk._replace(is_given_up=False)))
+
+    def accept_copies(self, world: World, member: int) -> World:
+        """Run `trine rejoin --accept-copies` on the directory of a running member."""
+        node = world.node(member)
+        world = world._replace(excuses=world.excuses | {Excuse.OPERATOR})
+        return world.with_nodes(node.with_disk(node.disk._replace(accepts_copies=True)))
 
 
 def has_begun(world: World, member: int) -> bool:

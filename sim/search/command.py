@@ -11,18 +11,22 @@ from sim.search.clauses import Clause, Decisions, clauses
 from sim.search.explore import Bound
 from sim.search.first_rules import FirstShell
 from sim.search.scenarios import SCENARIOS
+from sim.search.second_rules import SecondShell
 from sim.search.shell import Shell
 from sim.search.wording import failure_lines
 
 Say = Callable[[str], None]
 
 
-def run_scenarios(names: Sequence[str], *, is_quick: bool, first_rules: bool, say: Say) -> bool:
+def run_scenarios(
+    names: Sequence[str], *, is_quick: bool, first_rules: bool, say: Say, second_rules: bool = False
+) -> bool:
     """Search scenarios; return whether all guarantees held."""
     states, failures, began_s = 0, 0, process_time()
+    shell = FirstShell if first_rules else SecondShell if second_rules else Shell
     for name in names:
         scenario, since_s = SCENARIOS[name], process_time()
-        search = scenario.search(FirstShell if first_rules else Shell, is_quick=is_quick)
+        search = scenario.search(shell, is_quick=is_quick)
         start = f"{scenario.members} {scenario.start.__name__}"
         say(f"{name}: from {start}, {_bound_words(search.bound)}")
         with _no_collections(), Progress(search.line) as progress:

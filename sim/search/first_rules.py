@@ -36,6 +36,10 @@ class FirstShell(Shell):
     def _allows(self, node: Node, peer: int, link: Claim) -> bool:
         return True
 
+    def meet(self, node: Node, other: Node, *, is_answer: bool, is_bound: bool) -> Node:
+        """Return the member as it was: it only refuses a stranger."""
+        return node
+
     def dial(self, node: Node, dialler: End, acceptor: End) -> Greeting:
         """Return the greeting that a member begins: it has the claim."""
         return Greeting(1, dialler._replace(claim=self.claim(node, acceptor.id)), acceptor)

@@ -10,11 +10,13 @@ from typing import NamedTuple, TypeAlias
 from core.apply.membership import publish, reconfigure
 from core.cluster.landmarks import Landmark, of_log
 from core.model.members import Member
-from core.model.operations import MemberIdentify, MemberPublish, MembersChange
+from core.model.operations import MemberAdd, MemberIdentify, MemberPublish, MembersChange
 from core.mvcc.state import State
 
 Renaming: TypeAlias = tuple[int, ...]
 """A permutation of the members: the new id at the index of the old one; 0 stays 0."""
+DRAWN = -1
+"""Stands for a member id that `member add` drew, in place of the token of one that flags gave."""
 
 
 class Entry(NamedTuple):
@@ -28,6 +30,8 @@ class Entry(NamedTuple):
     """Whether a client wrote it."""
     is_restore: bool = False
     """Whether it stands for a restore, which empties the member table."""
+    token: int = DRAWN
+    """What the ids of the members that it adds are made of, beside their addresses."""
 
 
 class Log:
@@ -52,6 +56,10 @@ class Log:
             self.writes |= {self}
         self.table: Mapping[int, Member] = self._applied(before.table) if before else {}
         """The member table once all entries are applied."""
+        self.tokens: dict[int, int] = (before.tokens if before and self.table else {}) | {
+            each.id: self.entry.token for each in self.entry.commands if isinstance(each, MemberAdd)
+        }
+        """The table is kept by address; this completes the id of each member."""
         self.voters = frozenset(each.id for each in self.table.values() if each.votes)
         self.replaced_at: dict[int, int] = (before.replaced_at if before else {}) | {
             each.id: self.last_index

@@ -174,13 +174,17 @@ class Moves:
         founders = frozenset(source.disk.applied.table)
         for members in _subsets(sorted(founders))[1:]:
             yield Act(self._cluster.restore, (members, founders, source.id))
+            salt = source.disk.applied_index  # As `trine restore`: a cluster id from the data.
+            yield Act(self._cluster.restore, (members, founders, source.id, salt))
             if len(members) == 1:
                 yield Act(self._cluster.restore, (members, frozenset(members), source.id))
 
     def _joins(self, world: World) -> Iterator[Act]:
         for node in filter(self._raft.may_change_members, world.nodes):
             for each in world.nodes:
-                if each.id not in node.disk.log.table and not each.disk.log.table:
+                if each.id not in node.disk.log.table and (
+                    each.founders or not each.disk.log.table
+                ):
                     yield Act(self._cluster.add, (node.id, each.id))
 
 

@@ -7,7 +7,21 @@ from sim.search.cluster import Cluster
 from sim.search.explore import Bound, Search
 from sim.search.moves import Kind
 from sim.search.shell import Shell
-from sim.search.starts import alone, grown, recovered, settled, unfounded
+from sim.search.starts import (
+    alone,
+    copied_in_turn,
+    grown,
+    grown_and_listed,
+    readdressed,
+    recovered,
+    recovered_and_listed,
+    renewed,
+    restored,
+    scaled,
+    settled,
+    unfounded,
+    unlisted,
+)
 from sim.search.states import World
 
 
@@ -37,6 +51,8 @@ def _from(
     bound = Bound(full, {Kind[name.upper()]: count for name, count in budgets.items()})
     return Scenario(start, members, bound, quick)
 
+
+_LOSSES: Final = {"loss": 2, "greeting": 1, "timeout": 1, "calm": 1, "write": 1}
 
 SCENARIOS: Final = {
     # No directory is touched.
@@ -78,6 +94,19 @@ SCENARIOS: Final = {
     # Operators.
     "restore": _from(settled, 3, (2, 4), restore=1, calm=1, write=1, loss=1, rejoin=1),
     "recovered": _from(recovered, 3, (2, 5), cut=1, restart=1, loss=2, calm=1),
+    "all-copies": _from(copied_in_turn, 3, (2, 5), greeting=4, election=1, calm=1, write=1),
+    # Flags that no longer give the cluster's ids.
+    "after-a-restore": _from(restored, 3, (2, 5), **_LOSSES),
+    "after-a-recovery": _from(recovered_and_listed, 3, (2, 5), **_LOSSES),
+    "after-growth": _from(grown_and_listed, 3, (2, 5), **_LOSSES),
+    "new-address": _from(
+        readdressed, 3, (2, 5), loss=1, timeout=1, election=1, write=1, calm=1, rejoin=1,
+    ),
+    "founders-gone": _from(renewed, 3, (2, 5), **_LOSSES),
+    "unlisted-holder": _from(unlisted, 3, (2, 5), **_LOSSES),
+    "one-to-three": _from(
+        scaled, 3, (2, 5), greeting=1, calm=2, write=1, join=2, restart=1, rejoin=1,
+    ),
     # Other sizes.
     "one": _from(
         alone, 1, (4, 7), restart=2, loss=1, copy=1, put_back=1, restore=1, write=2, calm=2,

@@ -18,6 +18,7 @@ from core.cluster.conduct import (
     doubt_after,
     is_answer,
     must_ask,
+    posture_of,
     restrained,
     step_after,
 )
@@ -34,8 +35,9 @@ from core.cluster.incarnations import (
     kept_lives,
     supersedes,
 )
+from core.cluster.strangers import Stranger, doubt_from, step_towards, stranger_applicant
 from core.model.operations import MemberAdd
-from sim.search.logs import Entry, Log
+from sim.search.logs import DRAWN, Entry, Log
 from sim.search.states import (
     SUCCESSOR,
     Before,
@@ -44,6 +46,7 @@ from sim.search.states import (
     End,
     Flaw,
     Greeting,
+    Ids,
     Known,
     Node,
 )
@@ -63,6 +66,9 @@ class Shell:
 
     messages = 4
     """How many messages a greeting has."""
+    is_remote = True
+    """Whether a founder that lost its disk waits to be dialled. At the first founding there is no
+    other member, so the wait would only lengthen schedules."""
 
     def __init__(self, lives_max: int = LIVES_MAX) -> None:
         self.lives_max = lives_max
@@ -79,15 +85,23 @@ class Shell:
         """Return a member after it has started on a directory."""
         life, log = node.life + 1, disk.log
         is_founding = all(map(_adds_founders, log.after(disk.base))) and log.last_index > disk.base
+        is_blank = is_founding and not disk.applied_index
+        contacts = tuple(
+            Contact(doubt=Doubt.UNFIT)
+            if is_blank and each.foreign_life and peer in log.table
+            else Contact()
+            for peer, each in enumerate(disk.known)
+        )
         return self.reviewed(
             Node(
                 node.id,
                 node.founders,
                 life,
                 disk._replace(lives=self._kept(disk, life)),
-                (Contact(),) * len(node.contacts),
+                contacts,
                 asks=True,
                 founding_index=log.last_index if is_founding else 0,
+                token=node.token,
             )
         )
 
@@ -99,12 +113,14 @@ class Shell:
         """Return a member after it has started with its flags in an empty directory."""
         if not node.founders:
             return self.joining(node, node.life + 1)
-        disk = founded(self._empty(node, node.life + 1), node.founders)
+        ids = Ids(node.founders, node.token, node.token)
+        disk = founded(self._empty(node, node.life + 1)._replace(ids=ids), node.founders)
         return self.started(node, disk._replace(began_alone=len(node.founders) == 1, flaw=flaw))
 
-    def joining(self, node: Node, incarnation: int) -> Node:
+    def joining(self, node: Node, incarnation: int, ids: Ids | None = None) -> Node:
         """Return a member after it has started in an empty directory, to join its cluster."""
-        return self.started(node, self._empty(node, incarnation)._replace(is_joining=True))
+        disk = self._empty(node, incarnation)._replace(is_joining=True, ids=ids or node.disk.ids)
+        return self.started(node, disk)
 
     def _empty(self, node: Node, incarnation: int) -> Directory:
         return Directory(incarnation, (Known(),) * len(node.contacts))
@@ -138,10 +154,11 @@ class Shell:
             term=disk.term,
             leader=node.leader,
             landmarks=applied.landmarks(disk.base),
-            has_writes=standing > Standing.FOUNDING and (bool(log.writes) or applied is not log),
+            has_writes=standing > Standing.FOUNDING and bool(log.writes),
             is_sole_voter=list(log.voters) == [node.id] and log.last_index >= disk.admitted_at,
             began_alone=disk.began_alone and list(log.table) == [node.id],
             is_given_up=disk.is_given_up,
+            accepts_copies=disk.accepts_copies and node.id in log.voters,
         )
 
     def _claim(self, node: Node, peer: int) -> Claim:
@@ -159,11 +176,8 @@ class Shell:
 
     def may_lead(self, node: Node) -> bool:
         """Whether a member may campaign and lead."""
-        conduct, disk = self.conduct(node), node.disk
-        if not _may_vote(node):
-            return False
-        waits = self.own(node).is_sole_voter and conduct is not Conduct.SERVES
-        return not (waits or conduct is Conduct.ABSTAINS or disk.log.last_index < disk.admitted_at)
+        posture = posture_of(self.conduct(node), self.own(node), node.disk.admitted_at)
+        return _may_vote(node) and not posture.withholds
 
     def dials(self, node: Node, peer: int) -> bool:
         """Whether a member knows the address of another, and has no connection to it."""
@@ -179,6 +193,11 @@ class Shell:
         own, disk = self.own(node), node.disk
         if disk.is_joining and own.standing == Standing.SETTLED:
             return self.reviewed(node.with_disk(disk._replace(is_joining=False)))
+        if disk.accepts_copies and node.leader:
+            return self.reviewed(node.with_disk(disk._replace(accepts_copies=False)))
+        for peer, contact in enumerate(node.contacts):
+            if contact.doubt is Doubt.VOUCHED and own.is_current:
+                node = node.with_contact(peer, contact._replace(doubt=Doubt.NONE))
         if node.asks and not self._must_ask(node):
             node = self.done_asking(node)
         for peer, contact in enumerate(node.contacts):
@@ -200,7 +219,7 @@ class Shell:
         answered = {peer for peer, each in enumerate(node.contacts) if each.has_answered}
         foreign = {peer for peer, each in enumerate(node.disk.known) if each.foreign_life}
         others = node.disk.log.table.keys() - {node.id} | foreign
-        return must_ask(own, others, answered, frozenset())
+        return must_ask(own, others, answered, is_remote=self.is_remote and bool(node.disk.flaw))
 
     def done_asking(self, node: Node) -> Node:
         """Return a member that waits for no more answers."""
@@ -210,6 +229,34 @@ class Shell:
             for each in node.contacts
         )
         return node._replace(asks=False, contacts=contacts)
+
+    # Strangers.
+
+    def refuses_ids(self, acceptor: Node, dialler: Node) -> bool:
+        """Whether a greeting ends at once: for another cluster, member, or a removed sender."""
+        return not (_has_ids_of(dialler, acceptor) and _has_ids_of(acceptor, dialler))
+
+    def meet(self, node: Node, other: Node, *, is_answer: bool, is_bound: bool) -> Node:
+        """Return a member after the HELLO or the INTRODUCTION of a stranger."""
+        peer, disk, token = other.id, node.disk, other.disk.log.tokens.get(node.id)
+        if token is not None and _has_ids_of(other, node):
+            return node
+        own, claim = self.own(node), self.claim(other, node.id)
+        is_new_id = token == DRAWN and disk.log.tokens.get(node.id) != DRAWN
+        is_foreign = disk.ids.cluster != other.disk.ids.cluster or is_new_id
+        stranger = Stranger(claim, token is not None, peer in disk.log.table, is_foreign)
+        step = step_towards(own, stranger, is_bound=is_bound)
+        if step is not Step.STAYS:
+            incarnation = own.successor if step is Step.REJOINS else node.life + 1
+            return self.joining(node, incarnation, other.disk.ids._replace(token=token or 0))
+        contact = node.contacts[peer]
+        contact = contact._replace(doubt=doubt_from(contact.doubt, own, stranger))
+        if contact.doubt >= Doubt.FORKED:
+            node = node.with_known(peer, disk.known[peer]._replace(foreign_life=claim.lives[-1]))
+        view = self._outlook(node, peer, self._before(node, peer), claim)
+        if is_answer and (waiting := stranger_applicant(view, stranger)):
+            contact = contact._replace(applicant=waiting)
+        return self.reviewed(node.with_contact(peer, contact))
 
     # A greeting.
 
@@ -331,7 +378,7 @@ def founded(disk: Directory, founders: frozenset[int]) -> Directory:
     """Return a directory with the entries of its founders appended."""
     term = max(disk.term, 1)
     adds = frozenset(MemberAdd(each, ()) for each in founders)
-    return disk._replace(log=disk.log.plus(Entry(term, adds)), term=term)
+    return disk._replace(log=disk.log.plus(Entry(term, adds, token=disk.ids.token)), term=term)
 
 
 def following(node: Node, leader: int, term: int) -> Node:
@@ -369,6 +416,13 @@ def opened(node: Node, peer: int, claim: Claim) -> Node:
     link = Claim(claim.incarnation, (), named_at=claim.named_at)
     node = node.with_known(peer, Known(met, 0, node.disk.known[peer].pins))
     return node.with_contact(peer, node.contacts[peer]._replace(link=link, applicant=0))
+
+
+def _has_ids_of(node: Node, other: Node) -> bool:
+    """Whether a member is of another's cluster, and has no other id for that address."""
+    ids = other.disk.ids
+    token = node.disk.log.tokens.get(other.id, ids.token)
+    return node.disk.ids.cluster == ids.cluster and token == ids.token
 
 
 def _admitted(node: Node, peer: int, claim: Claim) -> Node:

@@ -3,6 +3,9 @@
 Random numbers are canonical by construction: each machine counts its starts, and that count is the
 number of the start, and of the incarnation that it draws. The rules compare such numbers only
 within one member id. Fields marked *ghost* are read by the checks alone.
+
+The number of a machine is its address. A member id is that address with a token, and a cluster id
+the founders' addresses with a salt, as the real ones are hashes of those.
 """
 
 from enum import IntEnum, auto
@@ -46,6 +49,19 @@ class Known(NamedTuple):
     pins: frozenset[int] = frozenset()
 
 
+class Ids(NamedTuple):
+    """The cluster id and the member id in a directory."""
+
+    founders: frozenset[int] = frozenset()
+    salt: int = 0
+    token: int = 0
+
+    @property
+    def cluster(self) -> tuple[frozenset[int], int]:
+        """The cluster id."""
+        return self.founders, self.salt
+
+
 class Directory(NamedTuple):
     """The durable state of a member."""
 
@@ -66,6 +82,8 @@ class Directory(NamedTuple):
     is_given_up: bool = False
     flaw: Flaw = Flaw.NONE
     """Ghost."""
+    ids: Ids = Ids()
+    accepts_copies: bool = False
 
     @property
     def applied(self) -> Log:
@@ -103,6 +121,8 @@ class Node(NamedTuple):
     founding_index: int = 0
     seen_applied: tuple[tuple[int, int], ...] = ()
     """While it is empty: lineages, each with the highest applied index in any claim."""
+    token: int = 0
+    """What its flags make ids of, beside the founders: the token, and how URLs are spelt."""
 
     @property
     def leads(self) -> bool:
@@ -257,7 +277,8 @@ class Mirror:
 
     def _disk(self, disk: Directory) -> Directory:
         known = tuple(disk.known[each] for each in self._sources)
-        return disk._replace(known=known, log=disk.log.renamed(self._names))
+        ids = disk.ids._replace(founders=frozenset(self._names[each] for each in disk.ids.founders))
+        return disk._replace(ids=ids, known=known, log=disk.log.renamed(self._names))
 
     def _end(self, end: End) -> End:
         claim = end.claim and end.claim._replace(leader=self._names[end.claim.leader])

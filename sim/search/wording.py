@@ -74,8 +74,9 @@ def step_words(act: Act, world: World) -> str:
         case "put_back", (int(one), Directory() as disk):
             voters = f"voters {_names(sorted(disk.log.voters))}"
             return f"{letter(one)} starts on a copy ({disk.log.last_index} entries, {voters})"
-        case "restore", (members, founders, _):
-            return f"a backup is restored on {_names(members)} for {_names(sorted(founders))}"
+        case "restore", (members, founders, _, *salt):
+            new = ", with a new cluster id" if salt else ""
+            return f"a backup is restored on {_names(members)} for {_names(sorted(founders))}{new}"
         case name, arguments:
             return _SIMPLE[name].format(letter(arguments[0]))
 
@@ -85,6 +86,8 @@ _SIMPLE = {
     "crash_leader": "{} restarts without its last entry, which it had not synced",
     "lose_disk": "{} starts in an empty directory",
     "copy": "the directory of {} is copied",
+    "accept_copies": "an operator runs `trine rejoin --accept-copies` on {}",
+    "keep": "an operator runs `trine rejoin --cancel` on {}",
     "give_up": "an operator runs `trine rejoin` on {}",
 }
 

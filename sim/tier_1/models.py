@@ -197,8 +197,12 @@ class JournalModel:
         return found
 
     def read(self, first: Index, last: Index) -> Sequence[tuple[Index, Term, bytes]]:
-        """Return the durable packs from `first` to `last`, at least one."""
-        return self.read_some(first, last, 1 << 62)
+        """Return the written packs from `first` to `last`, at least one."""
+        written = self.image()
+        base = written.base_index
+        assert base < first <= last <= written.last_index, "INV-JOURNAL-CONTIGUOUS"
+        entries = written.entries[first - base - 1 : last - base]
+        return [(Index(each.index), Term(each.term), each.payload) for each in entries]
 
     def seal(self) -> None:
         """Do nothing: a seal only helps to find damage, which this model does not have."""

@@ -185,13 +185,9 @@ APPLICANTS = {
     "another history with writes stays": (LEADER, claim(), FORKED, 0),
     "another lineage too": (LEADER, claim(), OTHER, 0),
     "one without writes gives way": (LEADER, claim(has_writes=False), FORKED, 201),
-    "a backup that is restored beside its cluster too": (LEADER, BACKUP, OTHER, 201),
-    "not beside a cluster with less": (LEADER, BACKUP._replace(applied_index=51), OTHER, 0),
-    "nor beside one without writes": (
-        viewed(leads=True, own={"has_writes": False}), BACKUP, OTHER, 0,
-    ),
-    "a first member that began alone too": (LEADER, claim(began_alone=True), FORKED, 201),
-    "and one that is given up": (LEADER, claim(is_given_up=True), FORKED, 201),
+    "not a restored backup that never ran": (LEADER, BACKUP, OTHER, 0),
+    "nor a first member that began alone": (LEADER, claim(began_alone=True), FORKED, 0),
+    "but one that is given up": (LEADER, claim(is_given_up=True), FORKED, 201),
     "none, with replacement off": (LEADER._replace(replaces=False), claim(EMPTY), WAITS, 0),
     "unless an operator agrees": (
         LEADER._replace(replaces=False), claim(EMPTY, is_given_up=True), WAITS, 200,
@@ -207,9 +203,9 @@ def test_who_may_replace_a_directory(name: str) -> None:
 
 def test_a_lone_founder_is_an_old_copy_if_the_other_cluster_names_its_directory() -> None:
     alone = viewed(begins_alone=True)
-    claims = claim(), claim(names_you=(99, 5))
+    claims = claim(), claim(names_you=(99, 5)), claim(names_you=(0, 0))
     doubts = [doubt_after(Doubt.NONE, alone, each, FORKED, FORKED) for each in claims]
-    assert doubts == [Doubt.OUTDATED, Doubt.BESIDE]
+    assert doubts == [Doubt.OUTDATED, Doubt.FORKED, Doubt.BESIDE]
 
 
 def test_a_link_ends_once_the_table_names_another_directory_than_its_greeting() -> None:

@@ -17,23 +17,25 @@ from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.users import Auth
 from core.cluster.conduct import Conduct, Step
 from core.cluster.disputes import Matter
-from core.cluster.incarnations import Verdict
+from core.cluster.incarnations import Claim, LastSeen, Verdict
 from core.events.inputs import Greeted, StatesDiffer
 from core.management.database import Management
-from core.model.codec import NEWEST_KIND
+from core.model.codec import NEWEST_KIND, encode, encode_pack
 from core.model.members import Member
+from core.model.operations import Command, Noop, Put
 from net.event_loop.driver import Driver
 from net.peers.connection import PeerConnection
 from net.peers.consent import Consent
+from net.peers.frames import FrameReader, framed
 from net.peers.greeter import Greeter, Incarnation
-from net.peers.hello import REFUSALS, Contact, Hello, Refusal
+from net.peers.hello import HELLO, REFUSALS, REFUSE, Contact, Hello, Refusal, encode_hello
 from net.peers.known_members import KnownMembers
 from net.peers.limits import ASK_MS, STRANGER_GONE_MS
 from net.peers.mesh import Mesh
 from net.raft.replicator import Withhold
 from net.transport.application import Codec
 from sim.environment.disk import SimDisk
-from tests.support.mesh_world import MeshWorld, shown
+from tests.support.mesh_world import MeshWorld, contact, shown
 
 NAMED = {1: 101, 2: 102, 3: 103}
 
@@ -427,13 +429,17 @@ def test_a_member_that_began_alone_advises_recovery_from_the_other_member(index:
     assert alone.forgotten == []
 
 
-def test_a_first_member_that_began_alone_leaves_for_a_recovered_cluster_that_names_it() -> None:
+def test_a_first_member_that_has_writes_leaves_for_an_older_cluster_only_with_consent() -> None:
     world = MeshWorld(2)
     world.begin(2, range(1, 3), cluster=0xC2)
     alone = greets(world, 1, 999, applied(1, {1: 999}), began_alone=True)
     cluster = unknown_member(world, leader=2)
     world.run(3_000)
-    assert (alone.greeter.conduct, world.nodes[1].linked) == (Conduct.ABSTAINS, set())
+    assert (alone.greeter.conduct, world.nodes[1].linked) == (Conduct.STANDS_APART, set())
+    assert (matters(cluster), cluster.given) == ({1: Matter.OTHER_CLUSTER}, [])
+    assert alone.greeter.consent is not None
+    alone.greeter.consent.give()
+    world.run(3_000)
     assert Greeted(1, 1_999, False, NEWEST_KIND) in cluster.given
 
     table = cluster.greeter.driver.node.state.members
@@ -441,7 +447,107 @@ def test_a_first_member_that_began_alone_leaves_for_a_recovered_cluster_that_nam
     world.run(3_000)
     departure = alone.greeter.departure
     assert departure is not None
-    assert (departure.cluster_id, departure.may_lose_writes) == (0xC2, True)
+    assert (departure.cluster_id, departure.step) == (0xC2, Step.REJOINS)
+
+
+def blank_founder(world: MeshWorld, member: int) -> Told:
+    driver = applied(member, NAMED, leader=0, index=0, end=3)
+    driver.node.state.members.clear()
+    return greets(world, member, 900 + member, driver, founding_index=3)
+
+
+def beside_a_cluster_of_one() -> tuple[MeshWorld, Told, Told]:
+    """Member 1 has data, and another cluster id than the flags of the empty member 2 give."""
+    world = MeshWorld(2)
+    world.begin(1, range(1, 2), cluster=0xC2)
+    first = greets(world, 1, 101, applied(1, {1: 101}), began_alone=True)
+    return world, first, blank_founder(world, 2)
+
+
+def test_an_empty_founder_waits_beside_a_history_and_joins_under_the_id_that_it_is_given() -> None:
+    world, first, empty = beside_a_cluster_of_one()
+    world.run(2 * ASK_MS, step_ms=100)
+    assert (first.greeter.conduct, matters(first)) == (Conduct.SERVES, {2: Matter.OTHER_NOT_ADDED})
+    assert (empty.greeter.conduct, matters(empty)) == (Conduct.ABSTAINS, {1: Matter.NOT_ADDED})
+    world.nodes[1].roster.contacts = {1: contact(1), 77: Contact(77, "", contact(2).urls)}
+    world.run(3_000, step_ms=100)
+    by = Contact(1, "", contact(1).urls)
+    assert empty.greeter.departure == (Step.JOINS, 0xC2, by, False, 77)
+    assert (empty.forgotten, world.nodes[1].linked) == ([(by,)], set())
+
+
+def test_a_founder_that_has_met_a_history_still_waits_after_a_restart() -> None:
+    world, _, empty = beside_a_cluster_of_one()
+    world.run(1_000, step_ms=100)
+    again = Greeter(2, empty.greeter.incarnation, empty.greeter.driver, empty.greeter.acquaintances)
+    again.review()
+    assert again.conduct is Conduct.ABSTAINS
+
+
+def test_a_stranger_that_does_not_introduce_itself_may_have_data() -> None:
+    world, _, empty = beside_a_cluster_of_one()
+    world.nodes[1].mesh.greeter = None
+    world.run(2 * ASK_MS, step_ms=100)
+    assert empty.greeter.conduct is Conduct.ABSTAINS
+
+
+@pytest.mark.parametrize(("holder", "joins"), [(1, True), (3, False)])
+def test_a_stranger_is_heard_only_with_a_certificate_for_its_address(
+    holder: int, joins: bool
+) -> None:
+    world = MeshWorld(3)
+    empty = blank_founder(world, 2)
+    hello = Hello(0xC2, 55, 77, 1, claim=Claim(5, (1,), successor=6), urls=contact(1).urls)
+    _, answer = world.stranger(2, shown(holder), framed(HELLO, encode_hello(hello)))
+    assert [channel for channel, _ in FrameReader(1 << 20).feed(answer)] == [REFUSE]
+    assert (empty.greeter.departure is not None) == joins
+
+
+@pytest.mark.parametrize(
+    ("leader", "has_old_files", "moves"), [(0, False, True), (2, False, False), (0, True, False)]
+)
+def test_a_member_that_joins_follows_another_cluster_only_if_nothing_binds_it(
+    leader: int, has_old_files: bool, moves: bool
+) -> None:
+    world = MeshWorld(3)
+    world.begin(1, range(1, 4), cluster=0xC2)
+    greets(world, 1, 101, applied(1, NAMED))
+    greets(world, 2, 102, applied(2, NAMED, leader=leader))
+    empty = greets(world, 3, 999, applied(3, {}, leader=0, index=0, end=0)).greeter
+    empty.has_old_files = has_old_files
+    world.run(3 * ASK_MS, step_ms=100)
+    assert (empty.departure is not None) == moves
+
+
+@pytest.mark.parametrize(("command", "has_writes"), [(Noop(), False), (Put(b"k", b"v"), True)])
+def test_unapplied_entries_count_as_writes_only_if_a_client_made_one(
+    command: Command, has_writes: bool
+) -> None:
+    driver = applied(1, {1: 101}, index=1, end=3)
+    driver.node.state.revision = 1
+    entries = [(2, 2, b""), (3, 2, encode_pack([encode((1, 1), command)]))]
+    cast(SimpleNamespace, driver.journal).read = lambda *_: entries
+    assert greets(MeshWorld(1), 1, 101, driver).greeter.claim().has_writes == has_writes
+
+
+def test_old_copies_link_only_to_the_member_that_accepts_them_and_do_not_campaign() -> None:
+    world = MeshWorld(3)
+    one, two, three = (
+        greets(world, each, NAMED[each], applied(each, NAMED, leader=0)).greeter for each in NAMED
+    )
+    for later, earlier in ((two, 1), (three, 1), (three, 2)):
+        later.acquaintances.meet(earlier, LastSeen(NAMED[earlier], 2))
+    world.run(3_000, step_ms=100)
+    assert [each.linked for each in world.nodes.values()] == [set()] * 3
+    assert three.consent is not None
+    three.consent.to_copies.give()
+    world.run(6_000, step_ms=100)
+    assert [each.linked for each in world.nodes.values()] == [{3}, {3}, {1, 2}]
+    assert [each.posture.withholds for each in (one, two, three)] == [True, True, False]
+    for each in (one, two, three):
+        cast(SimpleNamespace, each.driver.engine.role).leader = 3
+    world.run(6_000, step_ms=100)
+    assert (one.is_calm, two.is_calm, three.consent.to_copies.is_given) == (True, True, False)
 
 
 def test_a_member_alone_with_its_state_abstains_and_applies_for_a_successor() -> None:

@@ -12,11 +12,16 @@ def test_consent_is_given_twice_and_taken_back(tmp_path: Path) -> None:
     (tmp_path / "format").write_text(FORMAT_TEXT)
     (tmp_path / "state-1.db").write_bytes(b"store")
     seen = []
-    for more in ([], [], ["--cancel"]):
+    for more in ([], [], ["--accept-copies"], ["--cancel"]):
         assert CliRunner().invoke(rejoin, [str(tmp_path), *more]).exit_code == 0
         seen.append(sorted(each.name for each in tmp_path.iterdir()))
     given = ["format", "given-up", "state-1.db"]
-    assert seen == [given, given, ["format", "state-1.db"]]
+    assert seen == [
+        given,
+        given,
+        ["accepts-copies", "format", "state-1.db"],
+        ["format", "state-1.db"],
+    ]
 
 
 def test_another_directory_is_refused(tmp_path: Path) -> None:

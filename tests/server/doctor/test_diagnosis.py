@@ -89,6 +89,8 @@ SICK = [
              member("b", linked=("a",)),
              member("c", linked=(), leader="", refuses_clients=True, applied_index=7,
                     applied_term=2, refused=(Refused("a", "two-histories", 80, 3, True),)))),
+    ("critical histories", "same restore", on_b(refused=(Refused("f", "other-cluster"),))),
+    ("warning directory", "trine member add", on_b(refused=(Refused("f", "other-not-added"),))),
     ("critical lost", "LOST-WRITES", on_b(lost_writes=1)),
     ("warning directory", "the leader replaces it",
      on_b(refuses_clients=True, leader="", refused=(Refused("a", "outdated"),))),
@@ -229,3 +231,16 @@ def test_the_page_shows_from_when_to_when_a_restore_is_possible() -> None:
     page = status_page(on_b(**ARCHIVING, is_archive_writer=True), []).body.decode()
     assert "2 h to 5 s ago" in page
     assert "b writes the archive" in page
+
+
+@pytest.mark.parametrize(("index", "is_named"), [(5, True), (0, False)])
+def test_old_copies_but_no_empty_members_may_elect_the_newest(index: int, is_named: bool) -> None:
+    old = {
+        "leader": "",
+        "linked": (),
+        "applied_index": index,
+        "refused": (Refused("c", "outdated"),),
+    }
+    newest = member("c", leader="", linked=(), applied_index=9)
+    found = diagnose(cluster(member("a", **old), member("b", **old), newest))
+    assert any("--accept-copies DIR` on node-c" in each.remedy for each in found) == is_named
