@@ -86,7 +86,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "dials": Part(0.4, 8, ("net/peers/dial",)),
     "greetings": Part(1.5, 25, (*_GREETING, "core/cluster/removal")),
     "joins": Part(0.5, 60, ("server/trust/service", "server/trust/tokens", "server/management/t")),
-    "backups": Part(0.5, 110, tuple(f"server/backups/{name}" for name in ("schedule", "claim"))),
+    "backups": Part(0.5, 110, ("server/backups/scheduler", "server/destinations/claim")),
     "archive": Part(2, 400, ("server/archive/", "server/backups/", "core/mvcc/tail")),
     "segments": Part(0.3, 30, ("server/archive/",)),
 }

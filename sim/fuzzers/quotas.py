@@ -13,10 +13,13 @@ from core.management.commands import ManagementChange, delete, replace
 from core.management.tables import Setting as Row
 from core.model import checks, limits, operations as ops
 from core.model.errors import Failure
+from core.mvcc.state import State
+from core.node import Node
 from core.quotas import accounts, counts, prefix_quotas
 from core.quotas.limits import EACH_RESOURCE, UNLIMITED, row_name
 from core.quotas.resources import resource_of
-from sim.audit.prefixes import count_faults, full_count, full_prefixes, refused_prefix
+from net.event_loop.store_buffer import StoreBuffer
+from sim.audit.prefixes import count_faults, free_bytes, full_count, full_prefixes, refused_prefix
 from sim.environment.swapping import swapped
 from sim.fuzzers.core_fuzzer import CONFIG, CoreFuzzer, answers_in, only
 from sim.fuzzers.fuzzer import Actions, Setting, broken, same
@@ -70,6 +73,7 @@ class QuotasFuzzer(CoreFuzzer):
     def finish(self) -> None:
         self._count()
         self._ask()
+        self._flood()
 
     def observe(self, effects: Sequence[Effect]) -> None:
         for applied in only(Applied, effects):
@@ -152,6 +156,18 @@ class QuotasFuzzer(CoreFuzzer):
         self.apply(self.pick(ops.Compact(self.state.revision), ops.LeaseRevoke(_LEASE + 1)))
         self.apply(ops.Put(prefix + b"%d" % self.state.revision))
         self._judge(ops.Put(prefix + b"new"))
+
+    def _flood(self) -> None:
+        """Begin anew with a small quota, which three resources within their limits would fill."""
+        config = evolve(CONFIG, quota_bytes=30_000, limits=((EACH_RESOURCE, "40%"),))
+        self.node = Node(State(), config)
+        self._buffer = StoreBuffer(self.state, self._pace)
+        for number in range(24):
+            self.node.quotas.report()
+            key = b"/a/%s/x/%d" % (self.pick(b"jobs", b"pods", b"events"), number)
+            self._judge(ops.Put(key, bytes(self.pick(500, 1_000))))
+            assert free_bytes(self.node) > config.quota_bytes // 20, "no room is left for leases"
+        self._judge(ops.Put(b"/a/leases/x/1"))
 
     def _judge(self, command: ops.Put | ops.Txn) -> None:
         due = full_prefixes(self.node, command)

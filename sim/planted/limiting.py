@@ -8,7 +8,7 @@ from collections.abc import Generator, Iterator
 from core.model import operations
 from core.model.records import Version
 from core.mvcc.state import State
-from core.quotas import prefix_quotas, room
+from core.quotas import limits, prefix_quotas, room
 from core.quotas.accounts import OldVersions
 from core.quotas.counts import Counts
 from core.quotas.prefix_quotas import PrefixQuotas
@@ -121,4 +121,11 @@ def nospace_ends_on_a_full_disk() -> Generator[None]:
         return relief(self, state, now_ms, is_leader=is_leader, has_disk_room=True)
 
     with swapped(Room, "relief", careless):
+        yield
+
+
+@found_by("quotas", LIMITING)
+def limits_do_not_add_up() -> Generator[None]:
+    """Resources that each keep their limit fill the quota together."""
+    with swapped(limits, "CROWDED_PERCENT", 100):
         yield

@@ -7,6 +7,7 @@ from pathlib import Path
 from threading import Event
 
 import pytest
+from attrs import evolve
 
 from core.model.answers import BatchAnswer
 from core.model.checks import part_bytes
@@ -22,7 +23,9 @@ from core.model.operations import (
 from net.pb import rpc_pb2 as pb
 from server.client.batches import check_room, write_batch
 from server.client.calls import Access, CallError, connected
+from tests.released.checkout import AbsentError, lay_out
 from tests.support import clusters, members
+from tests.support.waiting import until
 
 ACCESS = Access((), None, None, None, 60)
 
@@ -51,6 +54,54 @@ def test_a_batch_above_the_size_of_a_request_is_written_once_and_outlives_a_kill
             assert write_batch(link, batch) == BatchAnswer(1_201, tuple(range(1_200)))
             deletion = WriteBatch((), (DeleteRange(batch.writes[0].key),))
             assert write_batch(link, deletion) == BatchAnswer(1_202)
+
+
+@pytest.mark.full
+def test_with_users_only_root_writes_a_batch(tmp_path, etcdctl):
+    with clusters.running(clusters.Cluster.of(tmp_path, etcdctl, 1, "--bcrypt-cost=4")) as cluster:
+        (member,), batch = cluster.members, creation_of(objects(200))
+        for line in ("user add root:pw", "user add ann:pw", "auth enable"):
+            cluster.ctl(member, *line.split())
+        with (
+            connected(evolve(ACCESS, login=("ann", "pw")), member.endpoint) as link,
+            pytest.raises(CallError, match="permission denied"),
+        ):
+            write_batch(link, batch)
+        with connected(evolve(ACCESS, login=("root", "pw")), member.endpoint) as link:
+            assert write_batch(link, batch) == BatchAnswer(201)
+
+
+@pytest.mark.slow
+def test_batches_are_unimplemented_until_the_last_member_is_upgraded(tmp_path, etcdctl):
+    def restart(member, checkout):
+        member.stop()
+        member.checkout = checkout
+        member.start()
+        cluster.leader()
+
+    def is_written(member):
+        with connected(ACCESS, member.endpoint) as link:
+            try:
+                return write_batch(link, creation_of(objects(500))) == BatchAnswer(501)
+            except CallError as fault:
+                if not fault.is_unimplemented:
+                    raise
+                return False
+
+    cluster = clusters.Cluster.of(tmp_path, etcdctl, 3)
+    try:
+        released = lay_out(tmp_path / "old", "0.2.0")
+    except AbsentError as error:
+        pytest.skip(str(error))
+    with clusters.running(cluster):
+        old, new = cluster.followers()[0], cluster.leader()
+        restart(old, released)
+        assert (is_written(old), is_written(new)) == (False, False)
+        restart(old, members.CHECKOUT)
+        until(lambda: is_written(new), "the batch is still refused")
+        hashes = cluster.hashes()
+        restart(old, released)
+        assert (len(hashes), cluster.hashes()) == (1, hashes)
 
 
 def longest_put_s(member, ended):
