@@ -179,14 +179,15 @@ _SCHEDULES: Final = (
         "C meets B for the first time, votes for it, and loses power; A asks for C's vote next",
         "C votes once in a term",
         (
-            *(_fault(0, "clog", **{"from": a, "to": b, "ms": 6_000}) for a, b in ((0, 1), (1, 0))),
-            # With seed 1 the vote is sent at 1130 ms. The new leader does not reach C before A
+            *(_fault(0, "clog", **{"from": a, "to": b, "ms": 12_000}) for a, b in ((0, 1), (1, 0))),
+            _crash(0, 2, 5_200),  # By then A and B have stopped waiting for each other.
+            # With seed 1 the vote is sent at 5679 ms. The new leader does not reach C before A
             # does.
-            _fault(1_136, "clog", **{"from": 1, "to": 2, "ms": 4_000}),
-            _fault(1_137, "crash", member=2, down_ms=20, survival="none"),
-            _put(7_000, "W", member=2),
+            _fault(5_685, "clog", **{"from": 1, "to": 2, "ms": 4_000}),
+            _fault(5_686, "crash", member=2, down_ms=20, survival="none"),
+            _put(14_000, "W", member=2),
         ),
-        {"duration_ms": 10_000, "link_ms": 20},
+        {"duration_ms": 17_000, "link_ms": 20},
         tiers=(1,),
         must=_acknowledged("W"),
     ),
