@@ -1,6 +1,8 @@
 """A member joins a running cluster, by etcd's way and by k8s-dqlite's."""
 
+import socket
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import attrs
@@ -8,7 +10,11 @@ import pytest
 import trio
 import trio.testing
 
-from net.observe.telemetry import Logger, Sink
+from core.cluster.incarnations import Claim
+from net.observe.telemetry import SILENT, Logger, Sink
+from net.peers.frames import framed
+from net.peers.hello import HELLO, Hello, encode_hello
+from net.transport.listen import ListenUrl
 from server.cluster.admin_client import ReachError
 from server.cluster.joining import JoinError, added, join, listed as find, remember, remembered
 from server.configuration.clustering import Joined, Joining, KnownMember, PeerMember
@@ -63,6 +69,25 @@ def test_no_member_answers() -> None:
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from "
         "the given URLs: http://127.0.0.1:1: Connection refused."
     )
+
+
+def test_a_member_whose_listed_members_are_gone_asks_one_that_dials_it(tmp_path: Path) -> None:
+    path = str(tmp_path / "peer")
+    gone = PeerMember("a", ("http://127.0.0.1:1",))
+    config = attrs.evolve(
+        existing(), initial_cluster=(gone,), listen_peer=(ListenUrl("unix", path=path),)
+    )
+    with (
+        serving_control(telling(OLD, NEW)) as at,
+        ThreadPoolExecutor(1) as pool,
+        socket.socket(socket.AF_UNIX) as sock,
+    ):
+        joined = pool.submit(trio.run, join, config, SILENT)
+        while sock.connect_ex(path) and not joined.done():
+            wait([joined], 0.01)
+        hello = Hello(0xCC, OLD.id, NEW.id, 1, claim=Claim(5, (6,)), urls=(at.url,))
+        sock.sendall(framed(HELLO, encode_hello(hello)))
+        assert joined.result() == Joined(0xCC, 0xC3, (OLD, NEW))
 
 
 def test_a_member_that_was_not_added_is_told_how() -> None:
