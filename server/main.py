@@ -49,6 +49,7 @@ _COMMANDS: Final = {
     "history": (_HISTORY, "Show when an object or a key changed, who wrote it, and what changed."),
     "diff": (_HISTORY, "Show what has changed since a time."),
     "undo": ("server.cli.history.undo", "Bring back what was deleted, in the running cluster."),
+    "revert": ("server.cli.history.revert", "Put objects or keys back as they were at a time."),
     "status": ("server.cli.status", "Show the status of members, like etcdctl endpoint status."),
     "doctor": ("server.cli.doctor", "Say whether a cluster is well, and what to do if not."),
     "top": ("server.cli.top", "Show size, writes and writers by resource, live."),

@@ -9,11 +9,13 @@ or may be restored; nothing for each change.
 """
 
 from collections import Counter
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from attrs import define
 
 from server.history.changes import Change, Keys, Past
+from server.history.helm import before_uninstall, record_named, release_of
 from server.history.names import DEFINITIONS, NAMESPACES, Name
 from server.history.scopes import FLEETING, Scope
 from server.objects.envelope import encryption_of
@@ -27,10 +29,13 @@ _REMADE: Final = ("pods", "endpointslices")
 _DELETED_AT_ONCE: Final = ("secrets", "configmaps")
 """They seldom have finalizers, so an encrypted one's last version is taken to be unmarked."""
 _FIRST_STEP_BACK: Final = 20_000
+_RECORD_VERSIONS_MAX: Final = 8
+CASCADE_MS: Final = 60_000
+"""Deletions within this time may have one cause. The garbage collector can take 41 s to follow."""
 
 
 class Deleted(NamedTuple):
-    """A key that was deleted, or is being deleted."""
+    """A key that was deleted, or is being deleted; for a revert also one that has changed."""
 
     key: bytes
     version: Change | None
@@ -38,7 +43,19 @@ class Deleted(NamedTuple):
     began: int
     """The revision at which its deletion was first seen."""
     was_deleted_again: bool = False
-    """Whether something else had this key later, and was deleted too."""
+    """Whether something else had this key earlier, and was deleted too."""
+    ended: int = 0
+    """The revision at which it was gone; 0 if it was not."""
+    replaces: Change | None = None
+    """For a revert, the version to overwrite; to delete if there is no `version`."""
+    is_guess: bool = False
+    """Whether it is encrypted, and is in the plan only for the time and place of its deletion."""
+
+    @property
+    def value(self) -> bytes:
+        """The value that comes back, or else the one that goes; empty if neither is known."""
+        version = self.version or self.replaces
+        return (version and version.value) or b""
 
 
 class Deletions(NamedTuple):
@@ -74,23 +91,34 @@ class _Life:
     """The last one that may be restored; None as long as that is the one from before."""
     metadata: Metadata | None = None
     began: int = 0
-    successor: "_Life | None" = None
-    """The next life of its key that has ended too."""
+    ended: int = 0
+    went_with_container: bool = False
+    predecessor: "_Life | None" = None
+    """The life of its key that ended before."""
+    updates: tuple[Change, ...] = ()
+    """The newest versions, if it is a record of Helm."""
 
 
 def deletions_in(past: Past, scope: Scope, after: int, last: int) -> Deletions:
-    """Return what was deleted after a readable revision: in a scope, and with what it owned."""
+    """Return what was deleted after a readable revision: in a scope, with what it owned and held.
+
+    Of several deletions of a key the newest counts.
+    """
     finder = _Finder(scope, after)
     for change in past.changes(finder.keys, after, last):
         finder.take(change)
     lives = finder.ended()
-    older = [life for life in lives if life.is_older and life.version is None]
+    both = [*lives, *(life.predecessor for life in lives if life.predecessor)]
+    older = [life for life in both if life.is_older and (life.version is None or life.updates)]
     before = past.versions([life.key for life in older], after)
     for life in older:
         version = before.get(life.key)
-        life.metadata = _metadata(life.name, version)
-        life.version = None if _is_marked(life.metadata) else version
-    return finder.result(lives)
+        if life.version is None:
+            life.metadata = _metadata(life.name, version)
+            life.version = None if _is_marked(life.metadata) else version
+        if version is not None and record_named(life.name):
+            life.updates = (version, *life.updates)
+    return finder.result(lives, past)
 
 
 def last_deletion(past: Past, scope: Scope, by: int) -> LastDeletion | None:
@@ -143,6 +171,7 @@ class _Finder:
         self._terminating: set[Name] = set()
         self._doomed: set[str] = set()
         """The names of objects that may be restored, and so may be the owners of others."""
+        self._newest_records: dict[tuple[str, str], int] = {}
         self._fleeting = Counter[str]()
         self._controlled = Counter[tuple[str, str]]()
         """By resource and the UID of the controller; without that for those in the scope."""
@@ -171,6 +200,13 @@ class _Finder:
             if life is None:
                 is_older = change.create <= self._after
                 life = self._living[key] = _Life(key, name, is_older, change.value)
+                if (record := record_named(name)) is not None:
+                    newest = (
+                        self._newest_records.get(record.release, 0)
+                        if record.number > 1 or is_older
+                        else 0
+                    )
+                    self._newest_records[record.release] = max(newest, record.number)
             if change.value is None:
                 self._end(life, change.revision)
             else:
@@ -184,10 +220,14 @@ class _Finder:
             if name is not None and name.resource in (NAMESPACES, DEFINITIONS):
                 self._terminating.add(name)
             return
+        if name is not None:
+            self._terminating.discard(name)  # An undo may have cancelled its deletion.
         is_decaying = name is not None and not self._terminating.isdisjoint(name.containers)
         has_version = life.is_older or life.version is not None
         if not (has_version and (is_decaying or _is_opaque(name, change))):
             life.version, life.metadata = change, metadata
+            if record_named(name):
+                life.updates = (*life.updates, change)[-_RECORD_VERSIONS_MAX:]
 
     def _begin_deletion(self, life: _Life, revision: int) -> None:
         life.began = life.began or revision
@@ -199,24 +239,20 @@ class _Finder:
         del self._living[life.key]
         if life.name is not None:
             self._terminating.discard(life.name)
+            life.went_with_container = not self._terminating.isdisjoint(life.name.containers)
         if not self._may_count(life) or self._is_counted_as_controlled(life):
             return
-        first = self._ended.setdefault(life.key, life)
-        if first is life:
-            return
-        if _continues(life, first):
-            self._ended[life.key] = life
-        elif first.successor is None:
-            first.successor = life
-        elif _continues(life, first.successor):
-            life.first_value, first.successor = first.successor.first_value, life
+        life.ended, life.predecessor = revision, self._ended.get(life.key)
+        if life.predecessor is not None:
+            life.predecessor.predecessor = None
+        self._ended[life.key] = life
 
     def _may_count(self, life: _Life) -> bool:
-        """Whether it is in the scope, or may turn out to be owned by something in it."""
-        if self._scope.keys.has(life.key) or life.version is None:
+        """Whether it is in the scope, or may turn out to be owned or held by something in it."""
+        if self._scope.keys.has(life.key) or life.version is None or life.metadata is None:
             return True
-        owners = () if life.metadata is None else life.metadata.owners
-        return any(owner.name in self._doomed for owner in owners)
+        holders = [each.name for each in life.name.containers] if life.name else []
+        return not self._doomed.isdisjoint(holders + [each.name for each in life.metadata.owners])
 
     def _is_counted_as_controlled(self, life: _Life) -> bool:
         if life.name is None or not (controller := _controller(life)):
@@ -226,37 +262,105 @@ class _Finder:
         return True
 
     def ended(self) -> list[_Life]:
-        """Return the first life of each key that has ended, or has begun to."""
+        """Return the last life of each key that has ended, or has begun to."""
         ending = (life for life in self._living.values() if life.began and self._may_count(life))
-        return list(({life.key: life for life in ending} | self._ended).values())
+        return list((self._ended | {life.key: life for life in ending}).values())
 
-    def result(self, lives: list[_Life]) -> Deletions:
+    def result(self, lives: list[_Life], past: Past) -> Deletions:
         """Return the deletions, once the lives have their versions from before."""
-        chosen = [
-            life.successor if life.successor and _continues(life.successor, life) else life
-            for life in lives
-        ]
-        chosen = [life for life in chosen if not self._is_counted_as_controlled(life)]
-        owned: dict[str, list[_Life]] = {}
-        for life in chosen:
-            for owner in life.metadata.owners if life.metadata else ():
-                owned.setdefault(owner.uid, []).append(life)
-        found = {life.key: life for life in chosen if self._scope.keys.has(life.key)}
-        waiting, uids = list(found.values()), {""}
-        while waiting:
-            if (metadata := waiting.pop().metadata) is not None and metadata.uid:
-                uids.add(metadata.uid)
-                more = {each.key: each for each in owned.pop(metadata.uid, ())}
-                waiting += [each for key, each in more.items() if key not in found]
-                found |= more
+        lives = [life for life in lives if not self._is_counted_as_controlled(life)]
+        found = _with_dependents([life for life in lives if self._scope.keys.has(life.key)], lives)
+        guessed = _collected_unseen(found, lives, past)
+        uids = {"", *(life.metadata.uid for life in found.values() if life.metadata)}
         controlled = Counter[str]()
         for (resource, controller), count in self._controlled.items():
             controlled[resource] += count * (controller in uids)
-        deleted = [
-            Deleted(key, life.version, life.began, life.successor is not None)
-            for key, life in sorted(found.items())
-        ]
+        deleted: list[Deleted] = []
+        for key, life in sorted((found | guessed).items()):
+            record, version = record_named(life.name), life.version
+            if life.updates and record and self._newest_records[record.release] == record.number:
+                version = _record_to_restore(life, found, past)
+            is_another = life.predecessor is not None and not _continues(life, life.predecessor)
+            deleted.append(
+                Deleted(key, version, life.began, is_another, life.ended, is_guess=key in guessed)
+            )
         return Deletions(deleted, +self._fleeting, +controlled)
+
+
+def _record_to_restore(record: _Life, found: dict[bytes, _Life], past: Past) -> Change:
+    versions = _with_previous(record.updates, past)
+    created, written = versions[-1].create, versions[-1].revision
+    if record.went_with_container:
+        return before_uninstall(versions)
+    release = release_of(record.name, b"")
+    later = sorted(
+        (each for each in found.values() if each.began > written), key=attrgetter("began")
+    )
+    own = (
+        each.began
+        for each in later
+        if each.version and release_of(each.name, each.version.value or b"") == release
+    )
+    revisions = [created, written, next(own, record.began)]
+    times = [period.by_ms or 0 for period in map(past.period_of, revisions)]
+    first, second, third = times if all(times) and len(set(times)) > 1 else revisions
+    return before_uninstall(versions, leads_deletions=third - second < second - first)
+
+
+def _with_previous(versions: tuple[Change, ...], past: Past) -> list[Change]:
+    """Add the version before a single one: an uninstall may have begun before the revisions."""
+    key, before = versions[0].key, versions[0].revision - 1
+    is_wanted = len(versions) == 1 and versions[0].create <= before == past.readable(before)
+    return [*(past.versions([key], before).values() if is_wanted else ()), *versions]
+
+
+def _with_dependents(named: list[_Life], lives: list[_Life]) -> dict[bytes, _Life]:
+    """Return some lives with all that they owned, and all that went with them as their contents."""
+    owned: dict[str, list[_Life]] = {}
+    held: dict[Name | None, list[_Life]] = {}
+    for life in lives:
+        for owner in life.metadata.owners if life.metadata else ():
+            owned.setdefault(owner.uid, []).append(life)
+        for container in life.name.containers if life.name else ():
+            held.setdefault(container, []).append(life)
+    found, waiting = dict[bytes, _Life](), list(named)
+    while waiting:
+        life = waiting.pop()
+        found[life.key] = life
+        waiting += [each for each in held.pop(life.name, ()) if not 0 < each.ended < life.began]
+        if life.metadata is not None and life.metadata.uid:
+            waiting += owned.pop(life.metadata.uid, ())
+    return found
+
+
+def _collected_unseen(
+    found: dict[bytes, _Life], lives: list[_Life], past: Past
+) -> dict[bytes, _Life]:
+    """Return the encrypted objects that went right after a custom object of their namespace.
+
+    An operator that finds its object without the Secret makes a new password.
+    """
+    spans: dict[str, tuple[int, int]] = {}
+    for life in found.values():
+        if life.name is not None and life.name.is_custom:
+            began, ended = spans.get(life.name.namespace, (life.began, 0))
+            spans[life.name.namespace] = min(began, life.began), max(ended, life.ended, life.began)
+
+    def follows(life: _Life, namespace: str) -> bool:
+        if namespace not in spans or life.began < spans[namespace][0]:
+            return False
+        owner_ms = past.period_of(spans[namespace][1]).by_ms
+        return (
+            owner_ms is None or (past.period_of(life.began).after_ms or 0) <= owner_ms + CASCADE_MS
+        )
+
+    return {
+        life.key: life
+        for life in lives
+        if life.key not in found and life.version and encryption_of(life.version.value or b"")
+        if life.name and not record_named(life.name)
+        if follows(life, life.name.namespace) or follows(life, "")
+    }
 
 
 def _namespaces_of_dependents(owner: Name | None) -> tuple[str, ...]:

@@ -34,6 +34,12 @@ class Name(NamedTuple):
         return "." in self.resource
 
     @property
+    def is_in_every_namespace(self) -> bool:
+        """Whether Kubernetes makes such an object as soon as a namespace lacks it."""
+        made = ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt")
+        return (self.resource, self.name) in made
+
+    @property
     def containers(self) -> list["Name"]:
         """Its namespace and its definition: the deletion of either deletes it."""
         namespace = [Name(NAMESPACES, "", self.namespace)] if self.namespace else []

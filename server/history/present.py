@@ -13,9 +13,9 @@ from server.history.changes import Change, Keys
 from server.history.cluster import Reader, listed, looked_up
 from server.history.fields import list_at, node_at, text_at
 from server.history.names import DEFINITIONS, Layout, Name
-from server.history.resources import BUILT_IN, Resource, defined_by
+from server.history.resources import BUILT_IN, Resource, defined_by, resource_in
 from server.objects.envelope import encryption_of
-from server.objects.metadata import Metadata, metadata_of
+from server.objects.metadata import Metadata, Owner, metadata_of
 from server.objects.trees import Tree, tree_of
 
 ADDRESS: Final = "address"
@@ -93,6 +93,14 @@ class Present:
                 self._define(each.value or b"")
         return self._resources.get(wanted)
 
+    def key_of(self, owner: Owner, namespace: str) -> bytes | None:
+        """Return the key of the owner of an object in a namespace; None for an unknown kind."""
+        resource = self.resource(owner.api_version, owner.kind)
+        if resource is None:
+            return None
+        plural = resource_in(resource.directory)
+        return self.layout.key_of(Name(plural, namespace * resource.is_namespaced, owner.name))
+
     def allocated(self, resource: str) -> Allocated:
         """Return what the Services or the Nodes have."""
         prefix = self.layout.prefix_of(resource)
@@ -124,7 +132,7 @@ class Present:
         """Take a version as written under these guards."""
         key, value = version.key, version.value or b""
         self._drop(key)
-        self._versions[key] = version
+        self._versions[key] = None if version.value is None else version
         name = self.layout.name_of(key) or Name("", "", "")
         if name.resource == DEFINITIONS:
             self._define(value)

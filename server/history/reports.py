@@ -4,6 +4,7 @@ Rule: pure but for the past. Memory: a version or two of each key that exists, n
 change. Values are decoded only for what is shown.
 """
 
+import re
 from collections import OrderedDict
 from collections.abc import Iterator
 from enum import Enum
@@ -13,11 +14,13 @@ from server.history.changes import Change, Keys, Past
 from server.history.fields import Absent, Difference, differences
 from server.history.marks import Period
 from server.objects.envelope import encryption_of
+from server.objects.field_sets import owns_a_change
 from server.objects.hiding import HIDDEN, may_be_secret, without_secrets
 from server.objects.metadata import metadata_of, writer_of
 from server.objects.nodes import Node
 from server.objects.trees import tree_of
 
+_STATUS: Final = re.compile(r"status($|[.\[])")
 _DELETED_MAX: Final = 1_000
 """How many deleted keys are remembered, to recognise an object that has come back."""
 
@@ -98,7 +101,14 @@ def net_changes(past: Past, keys: Keys, after: int) -> list[Transition]:
     ]
 
 
-def entry_of(transition: Transition, past: Past, *, is_sum: bool, shows_secrets: bool) -> Entry:
+def entry_of(
+    transition: Transition,
+    past: Past,
+    *,
+    is_sum: bool,
+    shows_secrets: bool,
+    shows_status: bool = True,
+) -> Entry:
     """Describe a transition of `net_changes` if `is_sum`, else one of `each_change`."""
     old, new, is_creation, before_new = transition
     action = _action(transition, is_sum=is_sum)
@@ -108,8 +118,25 @@ def entry_of(transition: Transition, past: Past, *, is_sum: bool, shows_secrets:
         replaced = before_new or (None if is_creation else old)
         writer = writer_of(new.value, None if replaced is None else replaced.value)
     found = [] if action is Action.RESTORED and not is_sum else _fields(before, new, shows_secrets)
+    own = [each for each in found if not _STATUS.match(each.path)]
+    if is_sum and (action is Action.CREATED or (action is Action.CHANGED and own)):
+        writer = _writers_of_spec(before, new.value or b"") or writer
+    if not shows_status and metadata_of(new.value or b"") is not None:
+        found = own
     period = new.period or past.period_of(new.revision)
     return Entry(new.key, new.revision, period, action, writer, found)
+
+
+def _writers_of_spec(old: bytes | None, new: bytes) -> str:
+    """Return the managers of the fields that differ, but for those who write the status."""
+    metadata, before, after = metadata_of(new), tree_of(old or b"") or {}, tree_of(new) or {}
+    before, after = {**before, "status": None}, {**after, "status": None}
+    names = {
+        each.name
+        for each in (metadata.managers if metadata else ())
+        if each.subresource != "status" and owns_a_change(each.fields, before, after)
+    }
+    return ", ".join(sorted(names))
 
 
 def _action(transition: Transition, *, is_sum: bool) -> Action:

@@ -11,15 +11,24 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from server.history.changes import Gap, Past
-from server.history.cluster import Cluster
-from server.history.deletions import OWN_PREFIX, Deletions, deletions_in, last_deletion
+from server.history.choosing import EVERYTHING, Choice, chosen
+from server.history.cluster import Cluster, listed
+from server.history.deletions import (
+    CASCADE_MS,
+    OWN_PREFIX,
+    Deleted,
+    Deletions,
+    deletions_in,
+    last_deletion,
+)
 from server.history.fields import node_at
 from server.history.marks import EXACT_MS
 from server.history.names import bytes_of, text_of
 from server.history.planning import Fate, Step, plan
 from server.history.present import Present
-from server.history.restoring import Outcome, restore
+from server.history.restoring import KEY_BY_KEY, Means, Outcome, restore
 from server.history.scopes import Scope
+from server.history.versions import is_terminating, unmarked
 from server.objects.trees import tree_of
 
 RESUME_MS_MAX: Final = 3_600_000
@@ -55,6 +64,8 @@ class Basis(Enum):
     """The deletion of the named object had begun before what was asked for."""
     RESUMED = auto()
     """They are those of an undo that was interrupted."""
+    EMPTIED = auto()
+    """A namespace or definition was emptied just before its last deletion."""
 
 
 class Window(NamedTuple):
@@ -90,21 +101,38 @@ class Undo(NamedTuple):
 
 
 def prepare(
-    cluster: Cluster, past: Past, scope: Scope, since: Since | None, keys_in_use: Collection[str]
+    cluster: Cluster,
+    past: Past,
+    scope: Scope,
+    since: Since | None,
+    keys_in_use: Collection[str],
+    *,
+    until: Since | None = None,
+    choice: Choice = EVERYTHING,
 ) -> Undo:
     """Return the plan; without `since`, for the last deletion of the scope's anchor.
 
     It writes nothing. Raises UndoError, and what the cluster and the past raise.
     """
-    asked = _last(past, scope) if since is None else _asked(cluster, past, scope, since)
-    window = asked._replace(after=past.readable(asked.after))
+    by = past.last if until is None else until.revision_in(past)
+    asked = _last(past, scope, by) if since is None else _asked(cluster, past, scope, since)
+    if by < asked.after and asked.basis is Basis.ASKED:
+        raise UndoError("--until lies before --since")
+    window = asked._replace(after=past.readable(asked.after), last=min(asked.last, by))
     deletions = deletions_in(past, scope, window.after, window.last)
     is_under_way = any(each.key == scope.anchor and not each.version for each in deletions.deleted)
     earlier = last_deletion(past, scope, window.after) if is_under_way else None
     if earlier is not None and earlier.after < window.after:
         window = Window(earlier.after, window.last, Basis.WIDENED)
         deletions = deletions_in(past, scope, window.after, window.last)
-    steps = plan(deletions.deleted, Present(cluster, scope.layout), keys_in_use)
+    names = [scope.layout.name_of(one.key) for one in deletions.deleted if one.key != scope.anchor]
+    was_empty = deletions.deleted and all(name and name.is_in_every_namespace for name in names)
+    if was_empty and (pruned := deleted_just_before(past, scope, window)):
+        after = past.readable(min(each.began for each in pruned) - 1)
+        window = Window(after, window.last, Basis.EMPTIED)
+        deletions = deletions_in(past, scope, window.after, window.last)
+    deleted = _with_terminating(deletions.deleted, cluster, scope, by)
+    steps = plan(chosen(deleted, choice, scope.layout), Present(cluster, scope.layout), keys_in_use)
     began = min((each.deleted.began for each in steps if each.fate is Fate.RESTORE), default=0)
     is_asked = window.basis is Basis.ASKED
     reaches_too_far = bool(began and is_asked and since and since.may_follow(began, past))
@@ -113,7 +141,44 @@ def prepare(
     return Undo(scope, since, window, deletions, gap, steps, is_cut_short, reaches_too_far)
 
 
-def carry_out(undo: Undo, cluster: Cluster, keys_in_use: Collection[str]) -> Iterator[Outcome]:
+def deleted_just_before(past: Past, scope: Scope, window: Window) -> list[Deleted]:
+    """Return what a namespace or definition lost in the minute before its last deletion."""
+    if window.basis is not Basis.LAST_DELETION or not scope.keys.range_end:
+        return []
+    began_ms = past.period_of(window.after + 1).after_ms
+    if began_ms is None:
+        return []
+    since = Since(time_ms=began_ms - CASCADE_MS)
+    found = deletions_in(past, scope, past.readable(since.revision_in(past)), window.after).deleted
+    former_life = max((each.ended for each in found if each.key == scope.anchor), default=0)
+    return [
+        each
+        for each in found
+        if each.ended > former_life
+        and scope.keys.has(each.key)
+        and not since.may_follow(each.began, past)
+    ]
+
+
+def _with_terminating(
+    deleted: list[Deleted], cluster: Cluster, scope: Scope, by: int
+) -> list[Deleted]:
+    """Add what has been terminating for longer than the past reaches, if that was named."""
+    found = {each.key: each for each in deleted}
+    known = {each.key for each in deleted if each.version}
+    if scope.anchor is None or scope.anchor in known:
+        return deleted
+    if any(is_terminating(each.value) for each in cluster.read_each([scope.anchor]).versions):
+        for live in listed(cluster, scope.keys):
+            is_wanted = live.key not in known and live.revision <= by and is_terminating(live.value)
+            if is_wanted and (value := unmarked(live.value or b"")):
+                found[live.key] = Deleted(live.key, live._replace(value=value), live.revision)
+    return list(found.values())
+
+
+def carry_out(
+    undo: Undo, cluster: Cluster, keys_in_use: Collection[str], means: Means = KEY_BY_KEY
+) -> Iterator[Outcome]:
     """Write what a plan restores; yield each outcome. Raises what the cluster raises."""
     since, window, key = undo.since, undo.window, _key_of(undo.scope)
     is_noted = since is not None and since.time_ms is not None and bool(undo.having(Fate.RESTORE))
@@ -122,14 +187,14 @@ def carry_out(undo: Undo, cluster: Cluster, keys_in_use: Collection[str]) -> Ite
         note = {"asked": asked, "time": since.time_ms, "after": window.after, "last": window.last}
         while cluster.put_if((), key, json.dumps(note).encode(), 0) is None:
             continue
-    yield from restore(undo.steps, cluster, undo.scope.layout, keys_in_use)
+    yield from restore(undo.steps, cluster, undo.scope.layout, keys_in_use, means)
     has_finished = window.basis is Basis.RESUMED or undo.having(Fate.RESTORE)
     if has_finished and cluster.read_each([key]).versions:
         cluster.delete(key)
 
 
-def _last(past: Past, scope: Scope) -> Window:
-    found = last_deletion(past, scope, past.last)
+def _last(past: Past, scope: Scope, by: int) -> Window:
+    found = last_deletion(past, scope, by)
     if found is None:
         return Window(past.last, past.last, Basis.LAST_DELETION)
     if found.is_opaque:

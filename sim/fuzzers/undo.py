@@ -2,7 +2,7 @@
 
 The shipped planner and writer run on a core. Between their requests others create, delete and
 compact, the member gets a snapshot, and the command is killed. In an election a write is lost,
-is applied without an answer, or is applied late.
+is applied without an answer, or is applied late. Plans are written as batches, or key by key.
 """
 
 import json
@@ -11,13 +11,14 @@ from contextlib import suppress
 from itertools import count
 from typing import Final, NamedTuple
 
-from core.model.answers import Answer, TxnAnswer
-from core.model.operations import Command, Compact, DeleteRange, Put, Txn
+from core.model.answers import Answer, BatchAnswer, TxnAnswer
+from core.model.operations import Command, Compact, DeleteRange, Put, Txn, WriteBatch
 from server.history.changes import Change, CompactedError, Past
 from server.history.cluster import MemberSource
 from server.history.deletions import OWN_PREFIX
 from server.history.marks import Marks
 from server.history.names import DEFINITIONS, NAMESPACES, Layout, Name
+from server.history.restoring import Means
 from server.history.scopes import Scope, of_key
 from server.history.undoing import Since, carry_out, prepare
 from sim.fuzzers.core_fuzzer import CoreFuzzer
@@ -110,8 +111,8 @@ class UndoFuzzer(CoreFuzzer):
         self.apply(DeleteRange(_LAYOUT.key_of(name)))
         self._record(_LAYOUT.key_of(name), None)
 
-    def _record(self, key: bytes, value: bytes | None) -> None:
-        name, revision = _LAYOUT.name_of(key), self.state.revision
+    def _record(self, key: bytes, value: bytes | None, later_writes: int = 0) -> None:
+        name, revision = _LAYOUT.name_of(key), self.state.revision - later_writes
         assert name is not None, key
         old = self._live.pop(name, None)
         create = 0 if value is None else revision if old is None else old.create
@@ -249,7 +250,8 @@ class UndoFuzzer(CoreFuzzer):
             "time": Since(None, self._time_ms - 500, "0.5s"),
         }.get(way)
         undo = prepare(cluster, Past(member, archived), scope, since, ())
-        for outcome in carry_out(undo, cluster, ()):
+        means = Means(cluster.write_batch if self.odds(0.5) else None)
+        for outcome in carry_out(undo, cluster, (), means):
             self.note(outcome.step.deleted.key, outcome.step.fate.value, *outcome.step.remarks)
 
     def _require_back(self, named: Name, deleted: Mapping[Name, Change], way: str) -> None:
@@ -282,9 +284,10 @@ class UndoFuzzer(CoreFuzzer):
             {"create": self._create, "update": self._update, "compact": self._compact}[what]()
 
     def _send(self, command: Command) -> Answer | None:
-        if self._may_disturb and isinstance(command, Txn):
-            self._take_address(command)
-            if command.compares and self.flag("kills", 0.1):
+        if self._may_disturb and (puts := _restoring(command)):
+            for put in puts:
+                self._take_address(put)
+            if self.flag("kills", 0.1):
                 raise _KilledError
         if not self._may_disturb or not self.odds(0.1):
             return self._judged(command)
@@ -293,14 +296,13 @@ class UndoFuzzer(CoreFuzzer):
         self.note("an election: the write is", fate)
         if fate == "unanswered":
             self._judged(command)
-        elif fate == "late" and isinstance(command, Txn) and command.compares:
+        elif fate == "late" and _restoring(command):
             self._late.append(command)
         return None
 
-    def _take_address(self, txn: Txn) -> None:
+    def _take_address(self, put: Put) -> None:
         """Give the address of a Service to another, in the last moment."""
-        (put,) = txn.success
-        one = self._objects.get(put.value) if isinstance(put, Put) else None
+        one = self._objects.get(put.value)
         if one is not None and one.address and self.odds(0.3):
             uid = f"uid-{next(self._numbers)}"
             rival = one._replace(name=one.name._replace(name="rival"), uid=uid)
@@ -313,16 +315,25 @@ class UndoFuzzer(CoreFuzzer):
 
     def _judged(self, command: Command) -> Answer:
         """Apply a command of the undo, and require that it did no harm."""
-        (answer,) = self.apply(command)
-        if isinstance(command, Txn) and isinstance(answer, TxnAnswer) and answer.succeeded:
-            (put,) = command.success
-            assert isinstance(put, Put), put
-            if not put.key.startswith(OWN_PREFIX):
+        answer, puts = self.apply(command)[-1], _restoring(command)
+        is_batch = isinstance(answer, BatchAnswer) and not answer.failed_guards
+        if is_batch or (isinstance(answer, TxnAnswer) and answer.succeeded):
+            for place, put in enumerate(puts, 1):
                 one = self._objects[put.value]
                 same("the key of a value", put.key, _LAYOUT.key_of(one.name))
                 harm = self._harm_of(one)
                 if put.value in self._decayed and self._is_known:
                     harm = harm or "with a version from after the deletion began"
                 assert not harm, f"it restores {one.name}, but {harm}"
-                self._record(put.key, put.value)
+                self._record(put.key, put.value, len(puts) - place)
         return answer
+
+
+def _restoring(command: Command) -> list[Put]:
+    """Return the writes of a command that bring objects back."""
+    if not isinstance(command, Txn | WriteBatch):
+        return []
+    writes = command.success if isinstance(command, Txn) else command.writes
+    puts = [each for each in writes if isinstance(each, Put)]
+    assert len(puts) == len(writes), f"an undo only puts: {command}"
+    return [each for each in puts if not each.key.startswith(OWN_PREFIX)]

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterator, Sequence
 
 from core.model import errors
-from core.model.answers import Answer, RangeAnswer, TxnAnswer
-from core.model.operations import Command, Compare, DeleteRange, Put, Range, Txn
+from core.model.answers import Answer, BatchAnswer, RangeAnswer, TxnAnswer
+from core.model.operations import Command, Compare, DeleteRange, Put, Range, Txn, WriteBatch
 from core.model.records import Version
 from core.mvcc import ranges
 from core.node import Node
@@ -61,6 +61,16 @@ class CoreCluster:
         self._before_request()
         answer = self._send(Txn(tuple(guards), (Put(key, value, lease),), ()))
         return answer.revision if isinstance(answer, TxnAnswer) and answer.succeeded else None
+
+    def write_batch(self, batch: WriteBatch) -> int | None:
+        """Write a batch."""
+        self._before_request()
+        answer = self._send(batch)
+        return (
+            answer.revision
+            if isinstance(answer, BatchAnswer) and not answer.failed_guards
+            else None
+        )
 
     def delete(self, key: bytes) -> None:
         """Delete a key."""

@@ -3,13 +3,14 @@
 import json
 
 from core.api import Core
-from core.model.operations import Compact, DeleteRange, Put
+from core.model.operations import Compact, DeleteRange, Put, WriteBatch
 from server.history import scopes
 from server.history.changes import Keys, Past
 from server.history.cluster import MemberSource, listed
 from server.history.marks import Marks
 from server.history.names import DEFINITIONS, Layout
 from server.history.resources import BUILT_IN
+from server.history.restoring import Means
 from server.history.undoing import carry_out, prepare
 from sim.fuzzers.undo_cluster import CoreCluster, ListedSource, change_of
 
@@ -59,6 +60,7 @@ class Store:
         self.archived = []
         """The first and the last revision of each stretch."""
         self.cluster = CoreCluster(self.core._node, self.execute)
+        self.means = Means(self.cluster.write_batch)
 
     @property
     def revision(self):
@@ -66,7 +68,9 @@ class Store:
 
     def execute(self, command):
         before = self.revision
-        answer = self.core.execute(command)
+        answer = (self.core._write if isinstance(command, WriteBatch) else self.core.execute)(
+            command
+        )
         self.log += map(change_of, self.core.changes(before))
         self.marks.add(1000 * self.revision, self.revision)
         return answer
@@ -93,16 +97,16 @@ class Store:
         archived = [ListedSource(self.log, *each, Marks()) for each in self.archived]
         return Past(MemberSource(self.cluster, first, self.revision, self.marks), archived)
 
-    def prepare(self, what, since=None, keys_in_use=()):
+    def prepare(self, what, since=None, keys_in_use=(), **choices):
         """`what` is a label, a key, or a prefix with a slash at its end."""
         of = scopes.of_prefix if what.endswith("/") else scopes.of_key
         scope = of(LAYOUT, key(what)).with_contents()
-        return prepare(self.cluster, self.past(), scope, since, keys_in_use)
+        return prepare(self.cluster, self.past(), scope, since, keys_in_use, **choices)
 
-    def undo(self, what, since=None, keys_in_use=()):
+    def undo(self, what, since=None, keys_in_use=(), **choices):
         """Plan and write; return the lines of the plan."""
-        undo = self.prepare(what, since, keys_in_use)
-        list(carry_out(undo, self.cluster, keys_in_use))
+        undo = self.prepare(what, since, keys_in_use, **choices)
+        list(carry_out(undo, self.cluster, keys_in_use, self.means))
         return lines(undo.steps)
 
 

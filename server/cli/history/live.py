@@ -9,8 +9,16 @@ from contextlib import ExitStack, closing
 from typing import Final, TypeVar
 
 from core.model import errors
-from core.model.operations import Compare, CompareResult, CompareTarget
+from core.model.operations import (
+    Compare,
+    CompareResult,
+    CompareTarget,
+    DeleteRange,
+    Put,
+    WriteBatch,
+)
 from net.pb import auth_pb2, history_pb2, kv_pb2, rpc_pb2 as pb
+from server.client import batches
 from server.client.calls import Access, CallError, Connection, dialed
 from server.client.failover import Failover, may_succeed_elsewhere
 from server.history.changes import Change, CompactedError
@@ -109,6 +117,22 @@ class LiveCluster:
             return None
         self._failover.note_answer()
         return self._revision_in(answer.header) if answer.succeeded else None
+
+    def write_batch(self, batch: WriteBatch) -> int | None:
+        """Write a batch; return its last revision, or None unless it is known to be done."""
+        member = self._connected()
+        try:
+            answer = batches.write_batch(member, batch)
+        except CallError as fault:
+            if fault.details not in (errors.LEASE_NOT_FOUND.text, errors.KEY_NOT_FOUND.text):
+                self._fail(member.endpoint, fault)
+            return None
+        self._failover.note_answer()
+        return None if answer.failed_guards else answer.revision
+
+    def check_room(self, writes: Sequence[Put | DeleteRange]) -> None:
+        """Raise CallError if the store would refuse these writes, or has no batches."""
+        self._with_member(lambda member: batches.check_room(member, writes))
 
     def delete(self, key: bytes) -> None:
         """Delete a key."""

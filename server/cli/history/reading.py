@@ -7,12 +7,12 @@ from typing import Any, Final, TypeVar
 import click
 
 from server.cli.history.session import fail, scope_options, session
-from server.cli.history.wording import entry_document, entry_text
+from server.cli.history.wording import absence, entry_document, entry_text
 from server.cli.times import time_text
 from server.doctor.wording import counted
 from server.history.changes import Past
 from server.history.names import Layout
-from server.history.reports import Entry, Transition, each_change, entry_of, net_changes
+from server.history.reports import Action, Entry, Transition, each_change, entry_of, net_changes
 from server.history.undoing import Since
 from server.output import json_text, say
 
@@ -79,18 +79,19 @@ def history(limit: int, show_secrets: bool, write_out: str, **options: Any) -> N
                 current.warn(current.beginning(past))
             fail(
                 "history",
-                f"there is no change of {scope.label} after revision {after}.{current.hint}",
+                f"{absence(f'change of {scope.label}', past, after)}.{current.hint}",
             )
 
 
 @click.command(epilog=_WHAT)
+@click.option("--show-status", is_flag=True, help="Also show changes of the status of objects.")
 @_output_options
 @scope_options
-def diff(show_secrets: bool, write_out: str, **options: Any) -> None:
+def diff(show_secrets: bool, write_out: str, show_status: bool = False, **options: Any) -> None:
     """Show what is not as it was at a time: in a namespace, a resource, a prefix, or all keys.
 
-    Each line has the revision, the time and the writer of the last change. What was created and
-    deleted again is not shown; trine history has it.
+    Each line has the revision and the time of the last change, and who wrote the spec. What was
+    created and deleted again is not shown; trine history has it.
     """
     if options["since"] is None and options["since_revision"] is None:
         raise click.UsageError('say since when, such as: --since "10m ago"')
@@ -102,12 +103,22 @@ def diff(show_secrets: bool, write_out: str, **options: Any) -> None:
         after = _after(past, since)
         current.warn_of_limits(past, since, after, past.last)
         when = "" if since is None or since.time_ms is None else f" for {time_text(since.time_ms)}"
-        count = counted(len(found), "difference")
+        every = (
+            entry_of(each, past, is_sum=True, shows_secrets=show_secrets, shows_status=show_status)
+            for each in found
+        )
+        entries = [
+            one
+            for one in every
+            if show_status or one.differences or one.action is not Action.CHANGED
+        ]
+        count = counted(len(entries), "difference")
         hint = "" if found else current.hint
+        if hidden := len(found) - len(entries):
+            hint = f" --show-status shows {hidden:,} more."
         current.warn(
             f"{count} in {scope.label} between revision {after}{when} and {past.last}.{hint}"
         )
-        entries = (entry_of(each, past, is_sum=True, shows_secrets=show_secrets) for each in found)
         _print(entries, scope.layout, write_out)
 
 

@@ -1,4 +1,4 @@
-"""What the three commands share: options, the scope of their words, the past, and errors.
+"""What the four commands share: options, the scope of their words, the past, and errors.
 
 Rule: the member alone is enough. Without its times or without the archive a command goes on, and
 says on standard error what it therefore does not know.
@@ -47,13 +47,41 @@ _ELSEWHERE: Final = (
 )
 _KEEPALIVE_S: Final = (10.0, 20.0)
 _ACCESS: Final = ("endpoints", "cacert", "cert", "key", "command_timeout")
-_OWN: Final = ("words", "namespace", "prefix", "plain", "etcd_prefix", "since", "since_revision")
+_OWN: Final = (
+    "words", "namespace", "prefix", "plain", "etcd_prefix", "since", "since_revision", "until",
+    "until_revision", "to", "to_revision", "yes", "dry_run", "selector", "release", "exclude",
+    "restart_controllers", "controllers_restarted", "key_by_key", "keys_in_use", "wait",
+    "check_after", "delete_newer",
+)  # fmt: skip
 _COMMAND = TypeVar("_COMMAND", bound=Callable[..., object])
 _RESULT = TypeVar("_RESULT")
 
 
 def scope_options(command: _COMMAND) -> _COMMAND:
     """Add the options for what, since when, and from where; `session` reads them."""
+    times = 'Such as "10m ago", 14:03 or 2026-12-26T14:03:00Z.'
+    return moment_options("since", times, "what happened after this revision")(
+        naming_options(command)
+    )
+
+
+def moment_options(name: str, of_time: str, of_revision: str) -> Callable[[_COMMAND], _COMMAND]:
+    """Return what adds `--NAME TIME` and `--NAME-revision N`, with these help texts."""
+
+    def add(command: _COMMAND) -> _COMMAND:
+        command = click.option(
+            f"--{name}-revision",
+            type=click.IntRange(0, (1 << 63) - 2),
+            metavar="N",
+            help=f"Instead of a time: {of_revision}.",
+        )(command)
+        return click.option(f"--{name}", metavar="TIME", help=of_time)(command)
+
+    return add
+
+
+def naming_options(command: _COMMAND) -> _COMMAND:
+    """Add the options for what, and from where."""
     options = (
         click.argument("words", nargs=-1, metavar="[WHAT]"),
         click.option(
@@ -62,15 +90,6 @@ def scope_options(command: _COMMAND) -> _COMMAND:
         click.option("--prefix", is_flag=True, help="WHAT is the beginning of keys."),
         click.option(
             "--plain", is_flag=True, help="WHAT is a key, though it looks like an object."
-        ),
-        click.option(
-            "--since", metavar="TIME", help='Such as "10m ago", 14:03 or 2026-12-26T14:03:00Z.'
-        ),
-        click.option(
-            "--since-revision",
-            type=click.IntRange(0, (1 << 63) - 2),
-            metavar="N",
-            help="Instead of a time: what happened after this revision.",
         ),
         click.option(
             "--etcd-prefix",
@@ -118,10 +137,14 @@ def fail(command: str, sentence: str) -> NoReturn:
 def _check(options: Mapping[str, Any]) -> None:
     """Refuse what is wrong whatever the cluster has. Raises click.UsageError."""
     words = options["words"]
-    if options["since"] is not None and options["since_revision"] is not None:
-        raise click.UsageError("--since and --since-revision exclude each other: choose one.")
-    if options["since"] is not None:
-        _time_ms(options["since"], time.time_ns() // 1_000_000)
+    for name in (each for each in ("since", "until", "to") if options.get(each) is not None):
+        if options[f"{name}_revision"] is not None:
+            raise click.UsageError(
+                f"--{name} and --{name}-revision exclude each other: choose one."
+            )
+        _time_ms(name, options[name], time.time_ns() // 1_000_000)
+    if words and options.get("release") is not None:
+        raise click.UsageError("--release names the objects: give only its namespace, with -n.")
     if len(words) > 2:
         raise click.UsageError(f"name one object, resource or key, not {len(words)} words.")
     is_key = options["prefix"] or options["plain"] or (words and words[0].startswith("/"))
@@ -131,11 +154,11 @@ def _check(options: Mapping[str, Any]) -> None:
         raise click.UsageError("a key cannot be empty; to name all keys write: '' --prefix")
 
 
-def _time_ms(text: str, now_ms: int) -> int:
+def _time_ms(name: str, text: str, now_ms: int) -> int:
     try:
         return ms_of(parse_time(text, datetime.fromtimestamp(now_ms / 1000)))
     except ValueError as fault:
-        raise click.UsageError(f"--since: {fault}.") from fault
+        raise click.UsageError(f"--{name}: {fault}.") from fault
 
 
 class Session:
@@ -164,6 +187,10 @@ class Session:
         words: Sequence[str] = options["words"]
         namespace: str | None = options["namespace"]
         key = bytes_of(words[0]) if words else b""
+        if (release := options.get("release")) is not None:
+            return Scope(
+                layout, f"the release {namespace or 'default'}/{release}", Keys.under(layout.root)
+            )
         if not words and namespace is not None:
             return scopes.of_namespace(layout, namespace)
         if options["prefix"] or not words:
@@ -184,13 +211,17 @@ class Session:
 
     def since(self) -> Since | None:
         """Return where the user begins; None if nowhere. "10m ago" is by the member's clock."""
-        text, revision = self._options["since"], self._options["since_revision"]
+        return self.moment("since")
+
+    def moment(self, name: str) -> Since | None:
+        """Return what the user gave to a pair of `moment_options`; None if nothing."""
+        text, revision = self._options[name], self._options[f"{name}_revision"]
         if text is None:
             return None if revision is None else Since(revision)
         now_ms = self._times().now_ms or time.time_ns() // 1_000_000
-        time_ms = _time_ms(text, now_ms)
+        time_ms = _time_ms(name, text, now_ms)
         if time_ms > now_ms + EXACT_MS:
-            raise click.UsageError(f"--since: {time_text(time_ms)} is in the future.")
+            raise click.UsageError(f"--{name}: {time_text(time_ms)} is in the future.")
         return Since(None, time_ms, text)
 
     def read(self, scope: Scope, use: Callable[[Past], _RESULT]) -> tuple[Past, _RESULT]:

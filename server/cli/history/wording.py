@@ -8,6 +8,7 @@ from typing import Final
 
 from net.store.escaping import escaped
 from server.cli.times import time_text
+from server.history.changes import Past
 from server.history.fields import Absent, Difference
 from server.history.marks import Period
 from server.history.names import Layout, bytes_of
@@ -34,6 +35,14 @@ def period_text(period: Period) -> str:
     if period.is_exact:
         return time_text(by_ms)
     return f"between {time_text(after_ms)} and {time_text(by_ms + 999)}"
+
+
+def absence(what: str, past: Past, after: int) -> str:
+    """Return that nothing was found after a revision, without denying what a gap may hide."""
+    if gaps := past.gaps(after, past.last):
+        ranges = ", ".join(f"{gap.after + 1} to {gap.last}" for gap in gaps)
+        return f"no {what} is known here, but one may lie in the revisions {ranges}"
+    return f"there is no {what} after revision {after}"
 
 
 def entry_text(entry: Entry, layout: Layout) -> str:

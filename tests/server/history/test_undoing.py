@@ -11,7 +11,7 @@ from server.history.changes import Change, Past
 from server.history.deletions import deletions_in
 from server.history.marks import Marks
 from server.history.planning import Fate
-from server.history.restoring import lost_again
+from server.history.restoring import KEY_BY_KEY, lost_again
 from server.history.scopes import of_namespace
 from server.history.undoing import Basis, Since, UndoError, carry_out
 from sim.fuzzers.undo_cluster import ListedSource
@@ -102,19 +102,17 @@ def test_a_definition_comes_before_its_objects_and_one_that_is_missing_keeps_the
     store.create(WIDGET)
     store.create(CRD, WIDGETS, **MARKED)
     store.delete(WIDGET)
-    waits = "is still being deleted: run this again once it is gone"
-    assert store.undo(CRD) == [f"refused {CRD}: it {waits}", f"refused {WIDGET}: {CRD} {waits}"]
+    waits = f"is being deleted: cancel that first, with trine undo {CRD}"
+    assert store.undo(WIDGET) == [f"refused {WIDGET}: {CRD} {waits}"]
     store.delete(CRD)
     assert store.undo(WIDGET) == [f"refused {WIDGET}: {CRD} does not exist: bring that back first"]
+    until = Since(store.revision)
     store.create(CRD, {**WIDGETS, "versions": [{"name": "v2"}]}, uid="new")
     assert store.undo(WIDGET) == [
         f"refused {WIDGET}: {CRD} no longer has the version v1: every list would fail"
     ]
     store.delete(CRD)
-    assert store.undo(CRD, Since(3)) == [
-        f"restore {CRD}: the first of several that had this name and were deleted",
-        f"restore {WIDGET}",
-    ]
+    assert store.undo(CRD, Since(3), until=until) == [f"restore {CRD}", f"restore {WIDGET}"]
 
 
 def test_an_owner_of_an_unknown_kind_counts_only_if_another_api_server_has_its_group(store):
@@ -400,18 +398,19 @@ def writes(draw):
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(writes(), min_size=8, max_size=30), st.integers(1, 8))
-def test_whatever_was_stored_a_plan_is_carried_out_as_printed_and_overwrites_nothing(steps, since):
+def test_whatever_was_stored_a_plan_is_written_as_printed_and_only_over_deletions(steps, since):
     store = Store()
     for label, stored in steps:
         store.delete(label) if stored is None else store.put(label, stored)
     store.delete(*LABELS[since:])
     before, count = store.contents(), len(store.log)
     undo = store.prepare("/registry/", Since(since))
-    list(carry_out(undo, store.cluster, ()))
+    list(carry_out(undo, store.cluster, (), store.means if since % 2 else KEY_BY_KEY))
     written = store.log[count:]
     assert [each.key for each in written] == [s.deleted.key for s in undo.having(Fate.RESTORE)]
     assert len({each.revision for each in written}) == len(written)
-    assert before.items() <= store.contents().items()
+    kept = {k: v for k, v in before.items() if not (is_json(v) and b"deletionTimestamp" in v)}
+    assert kept.items() <= store.contents().items()
     there = set(before)
     for each in written:
         assert (LAYOUT.label_of(each.key), each.value) in steps

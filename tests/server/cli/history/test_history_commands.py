@@ -1,6 +1,7 @@
 """`trine history`, `diff` and `undo` on real members."""
 
 import json
+import os
 import re
 import subprocess
 from contextlib import closing
@@ -108,8 +109,8 @@ def test_a_deleted_custom_resource_is_found_by_its_short_name(client):
     }  # fmt: skip
     client.put(CRD, value(CRD, WIDGETS, **MARKED))
     client.delete(widget)
-    waiting = client("undo", "crd/widgets.example.com", "--yes")
-    assert (waiting.code, waiting.err) == (1, "trine undo: refused 2 keys: see the plan.\n")
+    waiting = client("undo", widget, "--yes")
+    assert (waiting.code, waiting.err) == (1, "trine undo: refused 1 key: see the plan.\n")
     client.delete(CRD)
     told = client("history", "wd", "w", "-n", "shop", "--limit=1")
     assert told.out.endswith(f"deleted  {widget}\n")
@@ -117,6 +118,80 @@ def test_a_deleted_custom_resource_is_found_by_its_short_name(client):
     told = client("undo", "crd/widgets.example.com", "--since=1h", "--yes", "--check-after=0")
     assert (told.code, told.out.splitlines()[-1]) == (0, "Checked: 2 of 2 restored are there.")
     assert client.contents("/trine/") == {}
+
+
+def test_a_revert_prints_the_command_that_takes_it_back(client):
+    def values():
+        return {name: each.value for name, each in client.contents("/r/").items()}
+
+    client.put("/r/changed", b"good")
+    revision, good = client.put("/r/deleted", b"good"), values()
+    client.put("/r/changed", b"bad")
+    client.put("/r/newer", b"bad")
+    client.delete("/r/deleted")
+    bad = values()
+    told = client("revert", "/r/", "--prefix", f"--to-revision={revision}", "--delete-newer", "-y")
+    assert (told.code, values()) == (0, good)
+    assert '  /r/changed\n    value: "bad" -> "good"\n' in told.out
+    way_back = told.out.partition("To take this back: trine ")[2].split()
+    assert (client(*way_back, "-y").code, values()) == (0, bad)
+
+
+def test_a_plan_beyond_a_limit_writes_nothing(client):
+    for name in "abc":
+        client.put(f"/limited/{name}", b"x" * 4000)
+    client("del", "/limited/", "--prefix")
+    assert client("quota", "set", "/limited/", "9000").code == 0
+    told = client("undo", "/limited/", "--prefix", "--since-revision=1", "-y")
+    assert (told.code, client.contents("/limited/")) == (1, {})
+    assert "the store refuses the plan" in told.err
+
+
+def test_without_a_restart_owners_are_not_safe_and_an_interrupted_restart_frees_the_lease(client):
+    lease, owner = "leases/kube-system/kube-controller-manager", "clusterroles/owner"
+    client.put(lease, value(lease, {"holderIdentity": "old", "leaseDurationSeconds": 600}))
+    client.put(owner, value(owner))
+    client.put("clusterroles/owned", value("clusterroles/owned", owner=owner))
+    client.delete(owner, "clusterroles/owned")
+    words = "undo", owner, "--yes", "--check-after=0"
+
+    def holder():
+        return json.loads(client.contents()[key(lease)].value)["spec"]["holderIdentity"]
+
+    with kv_commands.started(
+        *kv_commands.TRINE, *words, "--restart-controllers", f"--endpoints={client.endpoints}"
+    ) as first:
+        until(lambda: holder() == "trine-undo", "the Lease is not taken")
+        first.terminate()
+        first.communicate(timeout=60)
+    assert (holder(), client.contents("/registry/clusterroles/")) == ("", {})
+    told = client(*words)
+    assert (told.code, "the result is not safe" in told.err) == (1, True)
+    assert (client(*words).code, client(*words, "--controllers-restarted").code) == (1, 0)
+
+
+@pytest.mark.slow
+def test_time_and_memory_of_an_undo_grow_no_faster_than_its_plan(client):
+    costs = []
+    for count in (1_000, 10_000):
+        space, labels = f"namespaces/n{count}", [f"configmaps/n{count}/{n}" for n in range(count)]
+        client.put(space, value(space))
+        with connected(client.access, client.endpoints) as member:
+            for at in range(0, count, 100):
+                puts = (
+                    pb.PutRequest(key=key(one), value=value(one, {"x": "x" * 4000}))
+                    for one in labels[at : at + 100]
+                )
+                member.ask_each("KV/Put", [each.SerializeToString() for each in puts], bytes)
+        client.delete(space)
+        client("del", f"/registry/configmaps/n{count}/", "--prefix")
+        words = "undo", space, "-y", "--check-after=0", f"--endpoints={client.endpoints}"
+        with subprocess.Popen([*kv_commands.TRINE, *words], stdout=subprocess.PIPE) as undo:
+            assert f"Checked: {count + 1:,} of {count + 1:,}" in undo.stdout.read().decode()
+            usage = os.wait4(undo.pid, 0)[2]
+        costs.append((usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024))
+        print(f"\n{count} objects: {costs[-1][0]:.1f} s of CPU, {costs[-1][1]:.0f} MiB")
+    assert all(large < 12 * small for small, large in zip(*costs, strict=True))
 
 
 def test_a_key_that_looks_like_an_object_is_a_key_if_the_member_has_it(client):
@@ -138,6 +213,10 @@ def test_a_key_that_looks_like_an_object_is_a_key_if_the_member_has_it(client):
         ("diff --since soon", 2, "'soon' is no time"),
         ("diff --since 2999-01-01T00:00:00Z", 2, "is in the future"),
         ("diff --since 1m --since-revision 1", 2, "exclude each other"),
+        ("revert /a", 2, "say to when"),
+        ("revert /a --to-revision 99999", 1, "is in the future"),
+        ("undo ns/a -l a=(", 2, "is no selector"),
+        ("undo ns/a --release web", 2, "give only its namespace"),
         ("undo", 2, "name what was deleted"),
         ("undo secrets", 2, "say since when"),
         ("undo ns/never", 1, "there is no deletion of namespaces/never"),
@@ -217,6 +296,9 @@ def test_an_archive_that_another_member_has_continued_is_not_trusted_with_yes(tm
         assert "comes back as it was at revision 2" in told.out
         assert "the one that writes the archive" in told.err
         assert client("undo", "/k", "--yes", "--since-revision=2").code == 0
+        for name in ("undo", "history"):
+            assert "but one may lie in the revisions 3 to 5" in client(name, "/unseen").err
+        assert "the nearest is --to-revision 2" in client("revert", "/k", "--to-revision=3").err
         (tmp_path / "empty").mkdir()
         told = client("undo", "/never", f"--backup-dir={tmp_path}/empty")
         assert "the one that writes the archive" in told.err
@@ -252,6 +334,7 @@ def test_on_etcd_all_works_by_revision(tmp_path, etcd_binary):
         told = client("undo", "/k", "--yes")
         assert (told.code, client.contents()[b"/k"].value) == (0, b"v")
         assert "it knows no times" in told.err
+        assert "the plan is written key by key" in told.out
 
 
 @pytest.mark.parametrize("victim", ["command", "leader"])
@@ -268,7 +351,7 @@ def test_a_second_run_finishes_an_undo_after_kill_9(tmp_path, etcdctl, victim):
             puts = (pb.PutRequest(key=each, value=each).SerializeToString() for each in names)
             member.ask_each("KV/Put", puts, bytes)
         client("del", "/app/", "--prefix")
-        words = "undo", "/app/", "--prefix", "--since=1h", "--yes"
+        words = "undo", "/app/", "--prefix", "--since=1h", "--yes", "--key-by-key"
         with kv_commands.started(
             *kv_commands.TRINE, *words, f"--endpoints={client.endpoints}"
         ) as first:
