@@ -1,4 +1,4 @@
-"""`trine undo` and `trine history` under kube-apiserver and kube-controller-manager."""
+"""`trine undo`, `revert` and `history` under kube-apiserver, kube-controller-manager and Helm."""
 
 import json
 import os
@@ -17,21 +17,20 @@ from attrs import frozen
 from server.cli.backup_options import open_archive
 from server.history.resources import BUILT_IN
 from tests.kube.apiserver import HEADERS, ApiServer, Kubectl
+from tests.kube.stand_ins import OPERATED, Neighbours, owned_by
 from tests.kube.store import contents
 from tests.kube.world import wait_for
 from tests.support.clusters import Cluster
 from tests.support.command import trine
-from tests.support.programs import KUBE_CONTROLLER_MANAGER
+from tests.support.programs import HELM, KUBE_CONTROLLER_MANAGER
 
 pytestmark = pytest.mark.peer
 
 PATIENCE_S = 240
-SHOP = Path(__file__).with_name("shop.yaml").read_text()
-KINDS = "deploy,rs,svc,ep,pvc,secret,cm,sa,widgets"
-OF_CONTROLLERS = {
-    "ReplicaSet", "Endpoints/web", "ServiceAccount/default", "ConfigMap/kube-root-ca.crt",
-}  # fmt: skip
-"""What a controller may make anew before the undo comes to it."""
+CHART = Path(__file__).with_name("chart")
+WAYS = "namespace", "helm", "crd"
+CORE = "services", "persistentvolumeclaims", "secrets", "configmaps", "serviceaccounts"
+DEFINED = "apiextensions.k8s.io/customresourcedefinitions"
 
 
 @frozen
@@ -52,22 +51,36 @@ class World:
     def create(self, path, body):
         return json.loads(self.server.call("POST", path, body))
 
-    def items(self, kinds, namespace):
-        return json.loads(self.kubectl("get", kinds, "-n", namespace, "-o", "json"))["items"]
+    def get(self, path):
+        return json.loads(self.server.get(path, PATIENCE_S))
+
+    def helm(self, *words):
+        environment = {"HOME": str(self.backups.parent), "KUBECONFIG": str(self.server.kubeconfig)}
+        done = subprocess.run(
+            [HELM.path(), *words],
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE_S,
+        )
+        assert done.returncode == 0, done.stderr
+
+    def revision(self):
+        return self.cluster.status(self.cluster.leader())["revision"]
 
     def has(self, path):
         time.sleep(0.3)  # Tests poll this, and each call makes a connection.
         return f"/registry/{path}" in contents(self.cluster.members[0], f"/registry/{path}")
 
 
-def definition(plural):
+def definition(plural, group="example.com"):
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
     names = {"plural": plural, "kind": plural[:-1].title()}
-    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}
+    spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
     return json.dumps({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.example.com"}, "spec": spec,
+        "metadata": {"name": f"{plural}.{group}"}, "spec": spec,
     })  # fmt: skip
 
 
@@ -84,11 +97,14 @@ def world(binaries, etcdctl, tmp_path_factory):
     patient = "--election-timeout=5000"  # The machine may be busy.
     cluster = Cluster.of(directory, etcdctl, 3, *archive, patient)
     urls = ",".join(member.url for member in cluster.members)
-    server = ApiServer(binaries[0], directory / "api", urls, f"--encryption-provider-config={keys}")
+    # With this routing kube-apiserver never dials a cluster IP.
+    flags = f"--encryption-provider-config={keys}", "--enable-aggregator-routing"
+    server = ApiServer(binaries[0], directory / "api", urls, *flags)
     kubectl = Kubectl(binaries[1], server, directory)
     command = [
         KUBE_CONTROLLER_MANAGER.path(), f"--kubeconfig={server.kubeconfig}", "--secure-port=0",
-        "--leader-elect=false", "--kube-api-qps=500", "--kube-api-burst=500",
+        "--leader-elect-lease-duration=7s", "--leader-elect-renew-deadline=5s",
+        "--leader-elect-retry-period=1s", "--kube-api-qps=500", "--kube-api-burst=500",
         f"--service-account-private-key-file={directory / 'api/sa.key'}",
         f"--flex-volume-plugin-dir={directory / 'plugins'}",
     ]  # fmt: skip
@@ -101,90 +117,205 @@ def world(binaries, etcdctl, tmp_path_factory):
         kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
         kubectl("create", "secret", "generic", "shows-the-key")
         log = stack.enter_context((directory / "controllers.log").open("wb"))
-        controllers = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-        stack.callback(controllers.kill)
+        stack.enter_context(Neighbours(server, command, log))
         yield World(cluster, server, kubectl, backups)
 
 
-def owned_by(owner, name, api_version, kind):
-    reference = {key: owner[key] for key in ("apiVersion", "kind")}
-    reference |= {key: owner["metadata"][key] for key in ("name", "uid")}
-    metadata = {"name": name, "ownerReferences": [{**reference, "controller": True}]}
-    return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
-
-
-def open_shop(world, shop):
-    """Fill a namespace: a ConfigMap owns a custom resource, which owns another ConfigMap."""
-    world.kubectl("create", "--validate=false", "-f", "-", stdin=SHOP.replace("SHOP", shop))
-    maps = f"/api/v1/namespaces/{shop}/configmaps"
-    settings = json.loads(world.server.get(f"{maps}/settings"))
-    body = owned_by(settings, "w", "example.com/v1", "Widget")
-    widget = world.create(f"/apis/example.com/v1/namespaces/{shop}/widgets", body)
-    world.create(maps, owned_by(widget, "of-widget", "v1", "ConfigMap"))
+def install(world, shop):
+    """Install the chart in a namespace of its own, with definitions of its own."""
+    group = f"{shop}.example.com"
+    for plural in ("databases", "shards"):
+        world.create(
+            "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+            json.loads(definition(plural, group)),
+        )
+    world.create("/api/v1/namespaces", {"metadata": {"name": shop, "labels": {OPERATED: ""}}})
+    volume = {
+        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": shop,
+        "persistentVolumeReclaimPolicy": "Retain", "hostPath": {"path": f"/srv/{shop}"},
+    }  # fmt: skip
+    world.create("/api/v1/persistentvolumes", {"metadata": {"name": shop}, "spec": volume})
+    assert wait_for(lambda: world.has(f"serviceaccounts/{shop}/default"), PATIENCE_S)
+    account = f"/api/v1/namespaces/{shop}/serviceaccounts/default"
+    world.server.call(
+        "PUT", account, {**world.get(account), "imagePullSecrets": [{"name": "login"}]}
+    )
+    world.helm("install", "shop", CHART, "-n", shop, "--disable-openapi-validation")
     assert wait_for(lambda: is_running(world, shop), PATIENCE_S)
     return view(world, shop)
 
 
 def is_running(world, shop):
-    def get(path):
-        return json.loads(world.server.get(f"/api/v1/{path}"))
-
-    made = (
-        "serviceaccounts/{}/default",
-        "configmaps/{}/kube-root-ca.crt",
-        "services/endpoints/{}/web",
-    )
+    made = "secrets/{}/password", "configmaps/{}/kube-root-ca.crt", "pods/{}/db-0"
+    if not all(world.has(each.format(shop)) for each in made):
+        return False
+    claim = world.get(f"/api/v1/namespaces/{shop}/persistentvolumeclaims/data-db-0")
     return (
-        all(world.has(each.format(shop)) for each in made)
-        and len(get(f"namespaces/{shop}/pods")["items"]) == 2
-        and get(f"namespaces/{shop}/persistentvolumeclaims/data")["status"]["phase"] == "Bound"
-        and get(f"persistentvolumes/{shop}")["status"]["phase"] == "Bound"
+        len(world.get(f"/api/v1/namespaces/{shop}/pods")["items"]) == 2
+        and "ownerReferences" in claim["metadata"]
+        and claim["status"]["phase"] == "Bound"
+        and world.get(f"/api/v1/persistentvolumes/{shop}")["status"]["phase"] == "Bound"
     )
 
 
 def view(world, shop):
-    """Return UID, spec and data of each object, as kube-apiserver serves them."""
-    found = {}
-    for each in [
-        json.loads(world.server.get(f"/api/v1/namespaces/{shop}")),
-        *world.items(KINDS, shop),
-    ]:
-        name = f"{each['kind']}/{each['metadata']['name']}"
-        assert "deletionTimestamp" not in each["metadata"], name
-        is_free = not OF_CONTROLLERS.isdisjoint((name, each["kind"]))
-        found[name] = is_free or (each["metadata"]["uid"], each.get("spec"), each.get("data"))
-    return found
+    """Return UID, labels and content of each object, as kube-apiserver serves them."""
+    lists = {
+        "api/v1": CORE,
+        "apis/apps/v1": ("deployments", "replicasets", "statefulsets"),
+        f"apis/{shop}.example.com/v1": ("databases", "shards"),
+    }
+    found = {
+        f"{plural}/{each['metadata']['name']}": each
+        for api, plurals in lists.items()
+        for plural in plurals
+        for each in world.get(f"/{api}/namespaces/{shop}/{plural}")["items"]
+    }
+    found["namespace"] = world.get(f"/api/v1/namespaces/{shop}")
+    found["webhook"] = world.get(
+        f"/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/{shop}"
+    )
+    kept = "uid", "labels", "deletionTimestamp", "ownerReferences"
+    return {
+        name: {**each, "status": None, "metadata": list(map(each["metadata"].get, kept))}
+        for name, each in found.items()
+    }
 
 
-def delete(world, shop):
-    world.server.call("DELETE", f"/api/v1/namespaces/{shop}")
-    assert wait_for(lambda: not world.has(f"namespaces/{shop}"), PATIENCE_S)
+def delete(world, shop, way):
+    """Delete the application; return the words that name it for an undo."""
+    since, gone = f"--since-revision={world.revision()}", [f"secrets/{shop}/password"]
+    if way == "namespace":
+        world.server.call("DELETE", f"/api/v1/namespaces/{shop}")
+        words, gone = [f"ns/{shop}"], [f"namespaces/{shop}"]
+    elif way == "crd":
+        names = [f"{plural}.{shop}.example.com" for plural in ("databases", "shards")]
+        # The collector deletes nothing whose owner's kind is gone, so it must be done by then.
+        world.kubectl("delete", "crd", names[0], "--wait=false")
+        wait_for(lambda: not world.has(gone[0]), 10)
+        world.kubectl("delete", "crd", names[1], "--wait=false")
+        words, gone = ["crd", since], [f"{DEFINED}/{each}" for each in names]
+    else:
+        world.helm("uninstall", "shop", "-n", shop)
+        words = ["--release=shop", "-n", shop, since]
+        gone.append(f"persistentvolumeclaims/{shop}/data-db-0")
+    assert wait_for(lambda: not any(map(world.has, gone)), PATIENCE_S)
+    return words
+
+
+def undo(world, *words, after_s=0):
+    told = world.trine(
+        "undo", *words, "--yes", "--restart-controllers", f"--check-after={after_s}s"
+    )
+    print(f"\n{told}")
 
 
 def require_back(world, shop, before):
     assert wait_for(lambda: is_running(world, shop), PATIENCE_S)
     assert view(world, shop) == before
-    address = before["Service/web"][1]["clusterIP"]
+    address = before["services/web"]["spec"]["clusterIP"]
     assert wait_for(lambda: world.has(f"ipaddresses/{address}"), PATIENCE_S)
 
 
-@pytest.mark.parametrize(
-    ("rounds", "after_s"), [(1, 3), pytest.param(10, 40, marks=pytest.mark.slow)]
-)
-def test_a_deleted_namespace_comes_back_and_stays(world, rounds, after_s):
-    shops = {}
-    for number in range(rounds):
-        shop = f"shop-{rounds}-{number}"
-        shops[shop] = open_shop(world, shop)
-        delete(world, shop)
-        since = ["--since=1h"] * (number % 2)
-        check_s = after_s if number == rounds - 1 else 0
-        told = world.trine("undo", f"ns/{shop}", *since, "--yes", f"--check-after={check_s}s")
-        assert "  pods (2): their controllers make new ones\n" in told
-    print(f"\n{told}")
-    for shop, before in shops.items():
-        assert len(before) == 12
+def upgrade(world, shop):
+    world.helm(
+        "upgrade", "shop", CHART, "-n", shop, "--set=colour=red", "--disable-openapi-validation"
+    )
+    assert world.get(f"/api/v1/namespaces/{shop}/configmaps/settings")["data"] == {"colour": "red"}
+
+
+def test_an_application_comes_back_from_each_way_to_delete_it(world):
+    before = install(world, "shop")
+    assert len(before) == 16
+    for way in WAYS:
+        undo(world, *delete(world, "shop", way), after_s=1)
+        require_back(world, "shop", before)
+    upgrade(world, "shop")
+
+
+@pytest.mark.slow
+def test_applications_stay_for_two_minutes_after_five_rounds_of_each_way(world):
+    ways = [(f"{way}-{number}", way) for number in range(5) for way in WAYS]
+    shops = {(shop, way): install(world, shop) for shop, way in ways}
+    # All go before the first undo: a later restart would hide what a collector does in between.
+    named = [[*delete(world, *each), f"--until-revision={world.revision()}"] for each in shops]
+    for words in named:
+        undo(world, *words, after_s=120 if words is named[-1] else 0)
+    for (shop, _), before in shops.items():
         require_back(world, shop, before)
+        upgrade(world, shop)
+
+
+@pytest.mark.slow
+def test_the_deletion_of_a_namespace_that_a_finalizer_holds_is_cancelled(world):
+    install(world, "held")
+    held = {"metadata": {"name": "held", "finalizers": ["example.com/never"]}}
+    world.create("/api/v1/namespaces/held/configmaps", held)
+    before = view(world, "held")
+    world.server.call("DELETE", "/api/v1/namespaces/held")
+    assert wait_for(
+        lambda: "conditions" in world.get("/api/v1/namespaces/held")["status"], PATIENCE_S
+    )
+    assert wait_for(lambda: not world.has("persistentvolumeclaims/held/data-db-0"), PATIENCE_S)
+    undo(world, "ns/held", after_s=15)
+    require_back(world, "held", before)
+
+
+def test_a_bad_apply_is_reverted_after_a_compaction(world):
+    def apply(text):
+        labels = {"app": "web"}
+        pod = {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "c", "image": text}]},
+        }
+        spec = {"selector": {"matchLabels": labels}, "template": pod}
+        items = [
+            {"apiVersion": "apps/v1", "kind": "Deployment", "spec": spec},
+            {"apiVersion": "v1", "kind": "ConfigMap", "data": {"is": text}},
+            {"apiVersion": "v1", "kind": "Secret", "stringData": {"is": text}},
+        ]
+        manifests = "".join(json.dumps({**each, "metadata": {"name": "web"}}) for each in items)
+        world.kubectl("apply", "--validate=false", "-n", "applied", "-f", "-", stdin=manifests)
+
+    def state(rollout):
+        def is_observed():
+            found = world.get(web)
+            return (
+                found["metadata"]["annotations"].get("deployment.kubernetes.io/revision") == rollout
+                and found["status"].get("observedGeneration") == found["metadata"]["generation"]
+            )
+
+        assert wait_for(is_observed, PATIENCE_S)
+        paths = (f"/api/v1/namespaces/applied/{each}/web" for each in ("configmaps", "secrets"))
+        return world.get(web)["spec"], *(world.get(each)["data"] for each in paths)
+
+    web = "/apis/apps/v1/namespaces/applied/deployments/web"
+    world.create("/api/v1/namespaces", {"metadata": {"name": "applied"}})
+    apply("good")
+    good, revision = state("1"), world.revision()
+    apply("bad")
+    assert state("2") != good
+    told = world.trine("diff", "deploy/web", "-n", "applied", f"--since-revision={revision}")
+    assert ("by kubectl-client-side-apply\n" in told, "status." in told) == (True, False)
+    compact(world)
+    print(
+        world.trine(
+            "revert", "-n", "applied", f"--to-revision={revision}", "-y", "--check-after=1s"
+        )
+    )
+    assert state("3") == good
+    assert world.get(web)["metadata"]["generation"] == 3
+
+
+def compact(world):
+    revision = world.revision()
+
+    def is_archived():
+        stretches = open_archive({"backup_dir": str(world.backups)}).stretches()
+        return any(each.last >= revision for each in stretches)
+
+    assert wait_for(is_archived, PATIENCE_S)
+    world.cluster.ctl(world.cluster.leader(), "compact", str(revision))
 
 
 def test_history_names_the_writer_and_the_field_of_a_patch(world):
@@ -208,7 +339,7 @@ def test_the_table_of_resources_is_that_of_kubectl(world):
             *each.get("shortNames", ()),
         )
         for each in listed
-        if each.get("group") != "example.com"
+        if not each.get("group", "").endswith("example.com")
     }
     known = {(*each[:3], each.is_namespaced, *each.other_names) for each in BUILT_IN}
     assert len(served) > 50
@@ -218,19 +349,12 @@ def test_the_table_of_resources_is_that_of_kubectl(world):
 @pytest.mark.slow
 def test_it_comes_back_after_a_compaction_and_a_restart_of_all_members(world):
     cluster = world.cluster
-    before = open_shop(world, "archived")
-    delete(world, "archived")
-    revision = cluster.status(cluster.leader())["revision"]
-
-    def is_archived():
-        stretches = open_archive({"backup_dir": str(world.backups)}).stretches()
-        return any(each.last >= revision for each in stretches)
-
-    assert wait_for(is_archived, PATIENCE_S)
-    cluster.ctl(cluster.leader(), "compact", str(revision))
+    before = install(world, "archived")
+    delete(world, "archived", "namespace")
+    compact(world)
     cluster.kill()
     cluster.start()
-    print(world.trine("undo", "ns/archived", "--since=1h", "--yes", "--check-after=40s"))
+    undo(world, "ns/archived", "--since=1h", after_s=40)
     require_back(world, "archived", before)
 
 
@@ -266,7 +390,9 @@ def test_a_definition_comes_back_with_a_thousand_objects(world):
     stored = "apiextensions.k8s.io/customresourcedefinitions/gadgets.example.com"
     assert wait_for(lambda: not world.has(stored), PATIENCE_S)
     began_s, cpu_s = time.monotonic(), sum(os.times()[:2])
-    told = world.trine("undo", "crd/gadgets.example.com", "--yes", "--check-after=40s")
+    told = world.trine(
+        "undo", "crd/gadgets.example.com", "--yes", "--restart-controllers", "--check-after=40s"
+    )
     print(f"\n{time.monotonic() - began_s - 40:.1f} s, {sum(os.times()[:2]) - cpu_s:.1f} s of CPU")
     print(*told.splitlines()[-3:], sep="\n")
     assert (len(before), uids()) == (1001, before)

@@ -62,6 +62,7 @@ KUBE_CONTROLLER_MANAGER = Program(
     "kube-controller-manager", "kubernetes-{kubernetes}", ("TRINE_KUBE_CONTROLLER_MANAGER",)
 )
 KUBECTL = Program("kubectl", "kubernetes-{kubernetes}", ("TRINE_KUBECTL",))
+HELM = Program("helm", "helm-{helm}", ("TRINE_HELM",))
 PROMTOOL = Program("promtool", "promtool-debian", ("TRINE_PROMTOOL",))
 HAPROXY = Program("haproxy", "balancers-debian", ("TRINE_HAPROXY",))
 NGINX = Program("nginx", "balancers-debian", ("TRINE_NGINX",))
