@@ -23,7 +23,10 @@ class Proposer(Protocol):
 
 
 class Compactor:
-    """Proposes compactions while this member leads, one at a time."""
+    """Proposes compactions while this member leads, one at a time.
+
+    Every member follows the schedule, so that a new leader goes on where the last one stopped.
+    """
 
     def __init__(
         self,
@@ -43,20 +46,30 @@ class Compactor:
         self._node = node
         self._log = log
         self._now_ms = now_ms
+        self._target = 0
+        """The revision that is due and that this member has not proposed; 0 for none."""
         self._is_waiting = False
 
     async def run(self) -> None:
         """Check once a second, without end."""
         while True:
-            if self._node.leading_term and not self._is_waiting:
+            if not self._is_waiting:
                 self._compact_if_due()
             await trio.sleep(LOOK_S)
 
     def _compact_if_due(self) -> None:
-        target = self._policy.step(self._now_ms(), self._node.state.revision)
-        if target is None:
+        state = self._node.state
+        target = self._target = self._policy.step(self._now_ms(), state.revision) or self._target
+        if not target:
             return
+        if state.compact_revision >= target:
+            self._policy.compacted(target)
+            self._target = 0
+        elif self._node.leading_term:
+            self._target = 0
+            self._propose(target)
 
+    def _propose(self, target: int) -> None:
         def then(done: bool) -> None:
             self._is_waiting = False
             # A client may have compacted to a later revision meanwhile: that is as good.

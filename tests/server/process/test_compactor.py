@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+import pytest
 import trio
 from trio.testing import MockClock
 
@@ -10,7 +11,7 @@ from core.mvcc.autocompaction import REVISION_INTERVAL_MS
 from core.mvcc.state import State
 from core.node import Node
 from net.observe.telemetry import SILENT
-from server.configuration.config import KeepRevisions
+from server.configuration.config import KeepRevisions, Periodic
 from server.process.compactor import Compactor
 from tests.support.driver_world import CONFIG
 
@@ -31,6 +32,7 @@ class Stage:
     """A leading node at revision 500, and a compactor that keeps 100 of them."""
 
     def __init__(self) -> None:
+        self.setting: KeepRevisions | Periodic = KeepRevisions(100)
         self.port = Asked()
         self.node = Node(State(revision=500), CONFIG)
         self.node.leading_term = 1
@@ -43,7 +45,7 @@ class Stage:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(
                     Compactor(
-                        KeepRevisions(100),
+                        self.setting,
                         self.port,
                         self.node,
                         SILENT,
@@ -105,3 +107,15 @@ def test_a_follower_proposes_nothing() -> None:
     stage.node.leading_term = 0
     stage.play(lambda stage, look: None, looks=2)
     assert stage.port.commands == []
+
+
+@pytest.mark.parametrize(("compacted", "proposed"), [(0, [Compact(500)]), (500, [])])
+def test_a_new_leader_compacts_what_became_due_while_it_followed(compacted, proposed) -> None:
+    def act(stage: Stage, look: int) -> None:
+        stage.node.state.compact_revision = compacted
+        stage.node.leading_term = 2
+
+    stage = Stage()
+    stage.setting, stage.node.leading_term = Periodic(REVISION_INTERVAL_MS + 60_000), 0
+    stage.play(act, looks=2)
+    assert stage.port.commands == proposed
