@@ -8,11 +8,12 @@ INV-REPLY-AFTER-PERSIST: an answer to a command leaves only after its pack is du
 engine gives out a pack for applying only after `Persisted`.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, groupby
 from typing import cast
 
-from core.apply.machine import Applied
+from core.apply.machine import Applied, MembersNow
 from core.apply.packs import COMMANDS_MIN
 from core.events import inputs as core_inputs
 from core.events.effects import (
@@ -30,7 +31,7 @@ from core.events.effects import (
 from core.events.inputs import CommandReceived, Committed, Input, ReadReady, Ticked
 from core.model.codec import LONG_ENTRY_KIND, Proposed
 from core.model.ids import Index
-from core.model.members import configuration, fits
+from core.model.members import Member, configuration, fits
 from core.model.tuples import new
 from core.node import Node
 from net.disk import DiskFull
@@ -73,6 +74,7 @@ from net.store.store import Store
 
 DEFAULT_PACE = Pace()
 NO_HOOKS = DiskHooks()
+MEMBER_TABLES_MAX = 1_024
 ANSWERS_FIRST_MIN = 16
 """A turn with so many answers and a sync leaves its housekeeping to the next turn: clients and
 disk then work meanwhile. That gave 15 % more puts with 256 clients."""
@@ -115,6 +117,8 @@ class Driver:
         self._apply_queue = ApplyQueue(pace)
         self.unapplied = self._apply_queue.waiting
         """Committed entries that wait to be applied. Others only read it."""
+        self.member_tables: deque[tuple[int, dict[int, Member]]] = deque(maxlen=MEMBER_TABLES_MAX)
+        """Applied index and member table after each change, until they are taken for the log."""
         self._outbox = Outbox()
         self._staged_snapshots = StagedSnapshots()
         self._timers = Timers(pace.idle_ms)
@@ -349,6 +353,8 @@ class Driver:
                     io.has_news = True
                     self.buffer.add(Applied(effect.answer, (), effect.facts), now_ms)
                     count_facts(self.metrics, effect.facts)
+                    if MembersNow in map(type, effect.facts):
+                        self._note_members()
             elif type(effect) is ProposeChange:
                 self.proposals.changes.append(effect)
             elif isinstance(effect, Notify):
@@ -368,6 +374,10 @@ class Driver:
                 self.buffer.erase(effect.numbers, scrubbed=freed, done=done, now_ms=now_ms)
         if changed:
             self.buffer.add_changes(changed, now_ms, commands)
+
+    def _note_members(self) -> None:
+        state = self.node.state
+        self.member_tables.append((state.applied_index, dict(state.members)))
 
     def _refuse(self, sequences: list[int], now_ms: int) -> None:
         """Tell the core of commands that were dropped before they were proposed."""
@@ -563,6 +573,7 @@ class Driver:
             now_ms = self.node.now_ms
             self.buffer.erase(dead, scrubbed=state.compact_revision, done=True, now_ms=now_ms)
         self._perform(self.node.step(core_inputs.Installed(state)), 0)
+        self._note_members()
         members = configuration(state.members) or None
         self._raft_inputs.append(raft.SnapshotInstalled(staged.index, members))
         faultpoint("install.after")

@@ -37,12 +37,15 @@ class MemberLoop:
         clients: Clients,
         peers: Peers | None = None,
         on_leader: OnLeader | None = None,
+        on_news: Callable[[], None] = lambda: None,
     ) -> None:
+        """`on_news` is called after each turn with a tick, a new role or a change of members."""
         self.driver = driver
         self.inbox = inbox
         self._host = host
         self._clients = clients
         self._peers = peers
+        self._on_news = on_news
         self._metric_updates = MetricUpdates(driver, driver.metrics, on_leader)
         self._synced_batch: int | None = None
         """A batch that was synced inline, and that the driver learns of in the next turn."""
@@ -76,6 +79,8 @@ class MemberLoop:
         due_ms = self._clients.end_turn(io, now_ms)
         if io.has_news or driver.buffer.put_count or driver.buffer.delete_count:
             self._metric_updates.turn()
+            if io.has_news:
+                self._on_news()
         for job in io.jobs:
             self._start_job(job, partial(self._report_job, job.kind))
         if peers is not None:

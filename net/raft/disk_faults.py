@@ -11,6 +11,7 @@ begins a new term, so that no two entries have the same index and term.
 
 from attrs import Factory, define, field
 
+from net.raft.causes import Cause
 from net.raft.replica import Replica
 from net.raft.replicator import DiskRoom, DiskState, PersistRefused
 from net.raft.roles.leader import Leader
@@ -61,6 +62,7 @@ class DiskFaults:
             self.leader.withdraw(keep)
             self.retry_ms = replica.now_ms + TERM_RETRY_MS
             if not self.leader.may_reuse_indexes:
+                replica.record_cause(Cause.DISK_FULL)
                 self.roles.resign()
         else:
             # The first refused write had entries. Without them the term may fit: try at once.
@@ -84,6 +86,7 @@ class DiskFaults:
         is_in_the_way = state is DiskState.LEFT_BEHIND and replica.role is LEADER
         if is_in_the_way and self._stepping_down.is_due():
             self._stepping_down.name_successor()
+            replica.record_cause(Cause.DISK_STALLED)
             self.roles.resign()
 
     def limit_memory(self) -> None:
@@ -91,6 +94,7 @@ class DiskFaults:
         replica, room = self.replica, self.replica.room
         room.saw(replica.now_ms, last_index=replica.log.last_index, commit=replica.known_commit)
         if room.is_full:
+            replica.record_cause(Cause.DISK_FULL)
             self.roles.resign()
 
     def retry_term(self) -> None:

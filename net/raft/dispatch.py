@@ -10,6 +10,7 @@ This is the only place where a message raises this member's term (Raft, 5.1). Th
 
 from attrs import define, field
 
+from net.raft.causes import Cause
 from net.raft.messages import (
     AppendEntries,
     AppendEntriesResponse,
@@ -71,11 +72,14 @@ class Dispatcher:
                 self.follower.reject_older_term(peer)
             elif self.follower.admits(peer, message):
                 if term > replica.term or peer != replica.leader:
+                    replica.record_cause(Cause.HIGHER_TERM)
                     self.roles.become_follower(term, leader=peer)
                 self.follower.append(peer, message)
         elif term > replica.term and self._raises_term(peer, message):
+            replica.record_cause(Cause.HIGHER_TERM)
             # A third member's HigherTerm may reach the old leader before the target's RequestVote.
             if (type(message) is RequestVote and message.handed) or self.leader.has_handed_over():
+                replica.record_cause(Cause.TRANSFER)
                 self.roles.keep_proposals()
             self.roles.become_follower(term)
             if type(message) is RequestVote:

@@ -20,6 +20,7 @@ from core.cluster.landmarks import of_log
 from core.model.tuples import new
 from net.raft import replicator as raft
 from net.raft.backlog import Backlog, StoredLog, newest
+from net.raft.causes import Cause, ElectionRecord
 from net.raft.delegation import Make as Make, delegating_votes
 from net.raft.disk_faults import DiskFaults
 from net.raft.dispatch import Dispatcher
@@ -94,6 +95,11 @@ class RaftEngine:
     def role(self) -> Role:
         """Term, leader, and whether this member leads, as of the last step."""
         return self._reported
+
+    @property
+    def election_record(self) -> ElectionRecord:
+        """Why the leader last changed, and how many campaigns failed. Steps update it in place."""
+        return self._replica.record
 
     @property
     def commit_index(self) -> int:
@@ -181,6 +187,7 @@ class RaftEngine:
             if now_ms >= timer.due_ms:
                 self._votes.on_election_timeout()
         elif not leader.tick():
+            replica.record_cause(Cause.NO_QUORUM)
             self._roles.become_follower(replica.term)
         if replica.room.space is HELD_IN_MEMORY and replica.role is LEADER:
             self._disk_faults.limit_memory()
@@ -229,6 +236,7 @@ class RaftEngine:
         """After a transfer that failed, send the proposals that waited for it in this step."""
         replica = self._replica
         if self._requests.end_transfer() and replica.role is LEADER and not self._leader.tick():
+            replica.record_cause(Cause.NO_QUORUM)
             self._roles.become_follower(replica.term)
 
     def _give_out_committed(self) -> None:
@@ -250,6 +258,7 @@ class RaftEngine:
                 self._leader.applied(entry.index)
             membership = replica.membership
             if replica.me not in membership.members and membership.changed_at <= commit:
+                replica.record_cause(Cause.REMOVED)
                 self._roles.resign()
         else:
             for entry in entries:

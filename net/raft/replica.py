@@ -9,6 +9,7 @@ from collections.abc import Callable
 from attrs import define, field, frozen
 
 from core.model.tuples import new
+from net.raft.causes import Cause, ElectionRecord
 from net.raft.log import RaftLog
 from net.raft.membership import Membership
 from net.raft.messages import Message, encode
@@ -114,6 +115,7 @@ class Replica:
     """Whether the disk has room for entries."""
     decisions: object = field(default=None, init=False, repr=False, eq=False)
     """Not used by the engine. Programs that assemble `net.retired.raft_parts` assign it."""
+    record: ElectionRecord = field(factory=ElectionRecord, init=False, repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
         self.me = self.config.member_id
@@ -140,6 +142,11 @@ class Replica:
         self.hard_state = HardState(term, vote, self.commit)
         self.term = term
         self.is_hard_state_dirty = True
+
+    def record_cause(self, cause: Cause) -> None:
+        """Record why the leader is about to be lost. Without a leader the earlier cause stays."""
+        if self.leader:
+            self.record.cause = cause
 
     def heed_log(self) -> None:
         """At a start, raise the term to that of the log's end: a snapshot may be of a later one."""

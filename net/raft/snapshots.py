@@ -9,6 +9,7 @@ from typing import Final
 
 from attrs import define, field
 
+from net.raft.causes import Cause
 from net.raft.election import ElectionTimer
 from net.raft.replica import Replica
 from net.raft.replicator import Persist, SnapshotInstalled, SnapshotReceived
@@ -84,6 +85,7 @@ class Snapshots:
         replica.applied = replica.commit = index
         replica.known_commit = max(replica.known_commit, index)
         if term > replica.term:
+            replica.record_cause(Cause.HIGHER_TERM)
             self.roles.become_follower(term)
         else:
             self.roles.become_follower(replica.term, leader=replica.leader)

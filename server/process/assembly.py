@@ -36,7 +36,7 @@ from server.directory.identity import member_id
 from server.directory.opening import Opened
 from server.http.endpoint import HttpEndpoint
 from server.process.departures import Departures
-from server.process.leader_log import log_leader
+from server.process.leader_log import ClusterLog
 from server.process.member_view import ControlServices
 from server.process.monitor import MonitorRequests
 from server.process.platform import Platform
@@ -105,8 +105,9 @@ def assemble(
         now_us=platform.now_us, wake=sockets.wake, flush=lambda: reactor.flush(),
     )  # fmt: skip
     frontend = Frontend(driver, services, maintenance, port, handle)
-    on_leader = None if peers is None else partial(log_leader, log, driver.node)
-    loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers, on_leader)
+    lines = ClusterLog(log, driver)
+    on_leader = None if peers is None else lines.on_leader
+    loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers, on_leader, lines.on_news)
     reactor = Reactor(
         sockets, MemberApplication(loop, port, peers), log,
         now_ms=platform.now_ms, date=platform.date, boundary=boundary,

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from attrs import Factory, define, field
 
 from core.model.tuples import new
+from net.raft.causes import Cause
 from net.raft.changes import change_of
 from net.raft.election import ElectionTimer
 from net.raft.handed_over import HandedOver
@@ -97,6 +98,7 @@ class Follower:
             # INV-LOG-MATCHES: a correct leader's log has everything that is committed. The sender
             # is faulty or has lost data. It is not followed, and no entry is dropped here.
             if replica.leader == peer:
+                replica.record_cause(Cause.CONTRADICTED)
                 self.forget_leader()
         elif self._contradiction is None:
             return True
@@ -194,6 +196,7 @@ class Follower:
         if not room.takes(size_bytes, durable=replica.log.durable):
             self.elections.heard(replica.now_ms)
             if replica.role is not LEADER:
+                replica.record_cause(Cause.DISK_FULL)
                 self.forget_leader()
             return False
         return True

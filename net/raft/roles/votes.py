@@ -7,6 +7,7 @@ leader needs voters that can write what it commits.
 
 from attrs import define, field
 
+from net.raft.causes import Cause
 from net.raft.election import ElectionTimer
 from net.raft.messages import (
     HigherTerm,
@@ -57,6 +58,7 @@ class Votes:
             if is_counted and self.count_vote(peer):
                 self.roles.become_leader()
         elif peer == replica.leader and self.may_campaign():
+            replica.record_cause(Cause.TRANSFER)
             self.roles.keep_proposals()
             self.campaign(handed=True)
 
@@ -115,6 +117,7 @@ class Votes:
         replica = self.replica
         self.is_withheld = is_withheld
         if is_withheld and replica.role is LEADER:
+            replica.record_cause(Cause.DIRECTORY)
             self.roles.resign()
         elif not is_withheld and replica.is_only_voter:
             self.elections.due_ms = replica.now_ms
@@ -122,10 +125,16 @@ class Votes:
     def on_election_timeout(self) -> None:
         """Start a PreVote round, as no leader was heard. An only voter campaigns at once."""
         replica, elections = self.replica, self.elections
+        if not replica.installing:
+            # Also a member that cannot campaign must not go on naming a dead leader.
+            is_linked = replica.leader in self.linked
+            replica.record_cause(Cause.SILENCE if is_linked else Cause.DISCONNECTED)
+            self.roles.follower.forget_leader()
         if not self.may_campaign():
             elections.wait(replica.now_ms)
             return
-        self.roles.follower.forget_leader()
+        if elections.pre_vote_term or replica.role is CANDIDATE:
+            replica.record.failed_campaigns += 1
         term = replica.term + 1
         elections.begin_pre_vote(replica.now_ms, term)
         if replica.membership.votes(replica.me):
