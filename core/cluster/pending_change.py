@@ -13,7 +13,7 @@ from typing import NamedTuple
 from core.apply.membership import addressed, change_of, refusal
 from core.cluster.peer_status import PeerStatus
 from core.cluster.reconfig_check import LeaderView, quorum_refusal
-from core.cluster.roles import LOST_MS, before_leaving, next_assignment
+from core.cluster.roles import LOST_MS, SMALL, before_leaving, next_assignment
 from core.events.effects import Reply
 from core.events.inputs import Greeted, Linked, Progressed
 from core.model import errors
@@ -199,6 +199,23 @@ class MembershipQueue:
         """
         return not self._config.voters_wanted and self.is_learner(state)
 
+    def awaits_vote(self, state: State) -> bool:
+        """Whether this member is meant to vote, and does not yet. It is then not ready.
+
+        Tools stop the next member once this one is ready, so its vote must count by then. With
+        automatic roles each member is meant to vote while the cluster has too few voters.
+        """
+        own = state.members.get(self._config.member_id)
+        if own is None or own.votes:
+            return False
+        lacks_voters = len(self._other_voters(state)) < self._config.voters_wanted
+        return own.role == MemberRole.JOINING or (lacks_voters and len(state.members) >= SMALL)
+
+    def unreachable(self, state: State) -> list[int]:
+        """Return the other members that this one has no connection to."""
+        others = sorted(state.members.keys() - {self._config.member_id})
+        return [each for each in others if not self.contacts.is_linked(each)]
+
     def is_removed(self, state: State) -> bool:
         """Whether this member was removed from the cluster. Its id is never used again."""
         return self._config.member_id in state.removed
@@ -222,7 +239,7 @@ class MembershipQueue:
     def next_due_ms(self, state: State, leading_term: int) -> int | None:
         """Return when the next tick has something to do, in ms; `leading_term`: 0 unless leader."""
         if leading_term and (self._queue or len(state.members) > 1):
-            return self._roles_at_ms
+            return self.now_ms if self._joining(state) else self._roles_at_ms
         if self._must_publish(state):
             return self._publish_at_ms
         return None
@@ -344,15 +361,26 @@ class MembershipQueue:
         silent_ms = SILENT_ELECTIONS * self._config.election_timeout_ms
         return not was_there or self.contacts.missing_ms(member.id, self.now_ms) >= silent_ms
 
+    def _joining(self, state: State) -> list[int]:
+        """Return the connected members that get a vote once they have caught up."""
+        return [
+            each.id
+            for each in state.members.values()
+            if each.role == MemberRole.JOINING and self.contacts.is_linked(each.id)
+        ]
+
     def _assignment(self, state: State) -> RoleAssign | None:
-        """Return the next role to assign, looked up once a second while no change waits."""
-        if self.under_way or self._queue or self.now_ms < self._roles_at_ms:
+        """Return the next role to assign while no change waits.
+
+        A joining member gets its vote at once. Automatic roles are looked up once a second.
+        """
+        if self.under_way or self._queue:
+            return None
+        if caught_up := min(filter(self.contacts.is_in_sync, self._joining(state)), default=0):
+            return RoleAssign(caught_up, MemberRole.VOTER)
+        if self.now_ms < self._roles_at_ms:
             return None
         self._roles_at_ms = self.now_ms + ROLES_LOOK_MS
-        for _, member in sorted(state.members.items()):
-            joins = member.role == MemberRole.JOINING
-            if joins and self.contacts.is_in_sync(member.id):
-                return RoleAssign(member.id, MemberRole.VOTER)
         config = self._config
         if not config.voters_wanted:
             return None

@@ -217,6 +217,7 @@ class HttpEndpoint:
             is_learner=driver.node.membership.refuses_as_learner(driver.node.state),
             linearizable_error=linearizable_error,
             has_room=not driver.space.is_full,
+            awaits_vote=driver.node.membership.awaits_vote(driver.node.state),
         )
         reply, results = health.answer(probe, facts)
         metrics = self._metrics
@@ -270,6 +271,7 @@ class HttpEndpoint:
         metrics.has_leader = int(bool(role.leader))
         metrics.is_leader = int(role.is_leader)
         metrics.is_learner = int(node.membership.is_learner(state))
+        metrics.members_unreachable = len(node.membership.unreachable(state))
         metrics.disk_full = int(driver.space.is_full)
         metrics.disk_stalled = int(not driver.disk_delay.state.is_ready)
         metrics.proposals_committed = driver.engine.commit_index

@@ -8,6 +8,7 @@ request stand in one fixed order; etcd's order is random.
 |----------|-------------------------------------------------------------------------|
 | /health  | no alarm (`?exclude=NOSPACE`), a leader, a read (`?serializable=true`);  |
 |          | and room on this member's disk, which `exclude=NOSPACE` leaves out too   |
+|          | and its vote, which `serializable=true` leaves out too                  |
 | /livez   | serializable_read                                                       |
 | /readyz  | data_corruption, serializable_read, linearizable_read, non_learner      |
 
@@ -56,6 +57,8 @@ class Facts:
     linearizable_error: str | None = None
     has_room: bool = True
     """Whether the disk of this member has free space. One full disk of several raises no alarm."""
+    awaits_vote: bool = False
+    """Whether it is meant to vote, and does not yet. Probes of liveness pass all the same."""
 
 
 @attrs.frozen
@@ -187,7 +190,9 @@ def _health_reason(asked: Probe, facts: Facts) -> str | None:
     if not asked.is_serializable and not facts.has_leader:
         return "RAFT NO LEADER"
     error = facts.serializable_error if asked.is_serializable else facts.linearizable_error
-    return None if error is None else f"RANGE ERROR:{error}"
+    if error is not None:
+        return f"RANGE ERROR:{error}"
+    return "RAFT NO VOTE YET" if facts.awaits_vote and not asked.is_serializable else None
 
 
 def _error(check: Check, facts: Facts) -> str | None:
@@ -199,6 +204,8 @@ def _error(check: Check, facts: Facts) -> str | None:
         case "linearizable_read":
             return facts.linearizable_error
         case "non_learner":
+            if facts.awaits_vote:
+                return "this member does not vote yet"
             return "not supported for learner" if facts.is_learner else None
 
 

@@ -162,6 +162,11 @@ GAUGES: Final[tuple[Scalar, ...]] = (
         "two_histories",
     ),
     (
+        "trine_members_unreachable",
+        "Number of other members that this one has no connection to.",
+        "members_unreachable",
+    ),
+    (
         "trine_folders_with_lost_writes",
         "Number of folders before-join-TIME that may hold writes which the cluster lacks.",
         "lost_writes",

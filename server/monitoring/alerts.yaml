@@ -20,6 +20,15 @@ groups:
           summary: '{{ $labels.instance }} does not answer.'
           description: Start the member. If it ends again, its last log line says why.
 
+      - alert: TrineMemberUnreachable
+        expr: |
+          max by (job) (trine_members_unreachable{job="trine"}) > sum by (job) (1 - up{job="trine"})
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A member of {{ $labels.job }} is gone with its scrape target, or is cut off from another.'
+          description: trine doctor names it. Start it, mend the network, or remove it from the cluster.
+
       - alert: TrineNoQuorum
         expr: |
           sum by (job) (up{job="trine"}) == 0

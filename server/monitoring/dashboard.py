@@ -39,7 +39,8 @@ _ZERO_IS_GOOD: Final = ((None, "green"), (1, "red"))
 
 _STATS: Final = (
     _Stat("Leaders", "none", "sum(etcd_server_is_leader@)", ((None, "red"), (1, "green"))),
-    _Stat("Members down", "none", "sum(1 - up@)", _ZERO_IS_GOOD),
+    _Stat("Members down", "none",
+          "min(trine_members_unreachable@) > sum(1 - up@) or sum(1 - up@)", _ZERO_IS_GOOD),
     _Stat("Alarms", "none", "max(etcd_debugging_server_alarms@) or vector(0)", _ZERO_IS_GOOD),
     _Stat("Quota used", "percentunit", f"max({_QUOTA})",
           ((None, "green"), (0.8, "orange"), (0.95, "red"))),

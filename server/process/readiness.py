@@ -1,8 +1,8 @@
 """Reports when a member is ready to serve, and its status afterwards.
 
 A member is ready when a linearizable read succeeds: there is a leader, a quorum answers it, and
-this member has applied what was committed. The log and the service manager are told at the same
-moment.
+this member has applied what was committed. One that is meant to vote must also have its vote. The
+log and the service manager are told at the same moment.
 
 Rule: every check passes through the reactor, so any answer, "no" included, proves that the loop of
 the member runs; the watchdog is notified on that evidence. Without a service manager the task ends
@@ -82,9 +82,10 @@ class Readiness:
             await trio.sleep_until(due_s)
 
     async def _wait_until_serving(self, timeout_s: float) -> bool:
-        """Check until requests are answered, or time is up; a failed check may return at once."""
+        """Check until the member is ready, or time is up; a failed check may return at once."""
         ends_s = trio.current_time() + timeout_s
-        while not await self._is_serving(timeout_s / 2):
+        node = self._driver.node
+        while not await self._is_serving(timeout_s / 2) or node.membership.awaits_vote(node.state):
             if trio.current_time() >= ends_s:
                 return False
             await trio.sleep(RETRY_S)

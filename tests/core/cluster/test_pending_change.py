@@ -344,3 +344,29 @@ def test_the_successor_is_the_voter_that_has_been_connected_for_longest() -> Non
     assert membership.successor(state) == 3
     world.node.step(Linked(3, up=False))
     assert membership.successor(state) == 2
+
+
+def test_a_joining_member_gets_its_vote_at_the_first_tick_after_it_caught_up() -> None:
+    world = World(member(1), member(2), member(3, MemberRole.JOINING)).lead().connect(2, 3)
+    assert world.node.next_due_ms() == world.now_ms
+    world.node.step(Progressed({2: 1, 3: 1}, 1))
+    assert change(world.tick()).change == Change(ChangeKind.PROMOTE, 3)
+
+
+@pytest.mark.parametrize(
+    ("role", "other_voters", "voters_wanted", "awaits"),
+    [
+        (MemberRole.JOINING, 2, 0, True),
+        (MemberRole.VOTER, 2, 5, False),
+        (MemberRole.STAND_BY, 2, 0, False),
+        (MemberRole.SPARE, 1, 3, False),
+        (MemberRole.SPARE, 2, 3, True),
+        (MemberRole.STAND_BY, 3, 3, False),
+    ],
+)
+def test_only_a_member_that_is_meant_to_vote_awaits_it(
+    role: MemberRole, other_voters: int, voters_wanted: int, awaits: bool
+) -> None:
+    config = attrs.evolve(CONFIG, voters_wanted=voters_wanted)
+    node = World(member(1, role), *map(member, range(2, 2 + other_voters)), config=config).node
+    assert node.membership.awaits_vote(node.state) is awaits

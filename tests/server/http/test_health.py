@@ -172,3 +172,8 @@ def test_a_cluster_without_a_version_says_so() -> None:
 
 def test_version_answers_get_only() -> None:
     assert version_reply("PUT", cluster_version=None).status == 405
+
+
+def test_a_member_that_awaits_its_vote_is_alive_but_not_ready() -> None:
+    expected = {"/readyz": 503, "/health": 503, "/livez": 200, "/health?serializable=true": 200}
+    assert {each: ask(each, Facts(awaits_vote=True)).status for each in expected} == expected

@@ -62,6 +62,8 @@ CASES: list[tuple[str, str, Changes]] = [
     ("", "mended", {}),
     ("Corrupt", "corrupt", {}),
     ("MemberDown", "one down", {}),
+    ("MemberUnreachable", "one vanished", {}),
+    ("MemberUnreachable", "healthy", {"trine_members_unreachable": "1+0"}),
     ("MemberDown NoQuorum", "two down", {}),
     ("MemberDown NoQuorum", "all down", {}),
     ("MixedVersions", "upgrading", {}),
@@ -116,6 +118,8 @@ def recorded(etcdctl: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[st
                        for kind in ("applied", "committed")}  # fmt: skip
             leaders = sum(each["etcd_server_is_leader"] for each in up)
             knows = {each["etcd_server_has_leader"] for each in up}
+            if {each["trine_members_unreachable"] for each in up} != {3 - len(up)}:
+                return False
             return len(indexes) == 1 and knows == {leaders} == {int(len(up) > 1)}
 
         until(is_settled, name)
@@ -134,6 +138,7 @@ def recorded(etcdctl: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[st
         record("one down")
         second.kill()
         record("two down")
+    found["one vanished"] = found["one down"][:2]
     own, *others = found["healthy"]
     alarms = {n.replace("NOSPACE", "CORRUPT"): 1 for n in found["overgrown"][0] if "NOSPACE" in n}
     newer = {name.replace('{version="', '{version="9'): value for name, value in own.items()}

@@ -8,16 +8,21 @@ from types import SimpleNamespace
 import trio
 import trio.testing
 
+from core.model.members import Member, MemberRole
+from core.mvcc.state import State, put_member
+from core.node import Node
 from net.observe.telemetry import SILENT
 from net.raft.replicator import DiskState, Role
 from server.process.readiness import Readiness
 from server.process.systemd import ServiceManager
+from tests.support.driver_world import CONFIG
 
 
 class Loop:
     """A reactor and its port: each question is answered in the next turn, while there are turns."""
 
     def __init__(self) -> None:
+        self.node = Node(State(), CONFIG)
         self.turns = True
         self.answer = True
         self.engine = SimpleNamespace(role=Role(3, 0xA, True))
@@ -81,3 +86,22 @@ def test_a_member_whose_loop_hangs_gives_no_sign_of_life(tmp_path: Path) -> None
         "no turns",
         "another life in this process, without a leader", "WATCHDOG=1", "WATCHDOG=1",
     ]  # fmt: skip
+
+
+def test_a_joining_member_reports_that_it_is_ready_once_it_votes() -> None:
+    loop, roles = Loop(), []
+    state, own = loop.node.state, CONFIG.member_id
+    readiness = Readiness(
+        loop, loop, SILENT, ServiceManager(SILENT, ""), urls=(), wake=loop.wake, now_ms=lambda: 0,
+        on_ready=lambda: roles.append(state.members[own].role),
+    )  # fmt: skip
+
+    async def live() -> None:
+        put_member(state, Member(own, "a", (), role=MemberRole.JOINING))
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(readiness.run)
+            await trio.sleep(12)
+            put_member(state, Member(own, "a", ()))
+
+    trio.run(live, clock=trio.testing.MockClock(autojump_threshold=0))
+    assert roles == [MemberRole.VOTER]
