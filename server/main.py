@@ -72,6 +72,7 @@ _COMMANDS: Final = {
         "Create a new cluster from one member after a permanent quorum loss.",
     ),
     "rejoin": ("server.cli.rejoin", "Give up a data directory that the cluster does not accept."),
+    "acknowledge": ("server.cli.acknowledge", "End the finding and the alert about a repair."),
     "encryption": ("server.cli.encryption", "Make keys, show which keys files need, and decrypt."),
     "sql": ("server.cli.sql", "Query the store with SQL, read-only."),
     "shell": ("server.cli.shell", "Inspect and change a running cluster, like dqlite's shell."),

@@ -78,6 +78,7 @@ class MembershipQueue:
         self._roles_at_ms = 0
         self._leaving_ms: dict[int, int] = {}
         """When each member asked to become a spare, as it does before it stops."""
+        self._avoids_leading: dict[int, bool] = {}
 
     def ask(self, token: object, command: MembersChange, standing: Leadership) -> list[Reply]:
         """Queue a change, as leader; return the answers that are known at once."""
@@ -129,7 +130,9 @@ class MembershipQueue:
 
     def greeted(self, given: Greeted) -> None:
         """Record the data directory that another member named."""
-        peer, incarnation, counts, reads = given
+        peer, incarnation, counts, reads, avoids_leading = given
+        if counts:
+            self._avoids_leading[peer] = avoids_leading
         self.contacts.greeted(peer, incarnation, self.now_ms, counts=counts, reads=reads)
 
     def progressed(self, given: Progressed) -> None:
@@ -154,7 +157,8 @@ class MembershipQueue:
     def successor(self, state: State) -> int:
         """Return the transferee for leadership: the voter with the oldest connection, as etcd.
 
-        0 if no voter is connected. One that stops, or whose disk is full, is the last choice.
+        0 if no voter is connected. One that stops, or whose disk is full, is the last choice; one
+        that avoids leading comes before those.
         """
         others, leaving = self._other_voters(state), self._leaving()
         return self._longest_connected(
@@ -170,22 +174,23 @@ class MembershipQueue:
         return self._longest_connected(in_sync) if len(in_sync) > (len(others) + 1) // 2 else 0
 
     def voters_in_sync(self, state: State) -> list[int]:
-        """Return the other voters that could lead at once, by id."""
-        return sorted(filter(self.contacts.is_in_sync, self._other_voters(state)))
+        """Return the other voters that could lead at once, by id; last those that avoid it."""
+        able = filter(self.contacts.is_in_sync, self._other_voters(state))
+        return sorted(able, key=lambda each: (self._avoids_leading.get(each, False), each))
 
     def _other_voters(self, state: State) -> list[int]:
         own = self._config.member_id
         return [each.id for each in state.members.values() if each.votes and each.id != own]
 
     def _longest_connected(self, voters: Sequence[int]) -> int:
-        """Return the voter with the oldest connection; voters with disk space come first."""
+        """Return the voter with the oldest connection; first those with room that may lead."""
         contacts = self.contacts
         found = [
-            (not contacts.has_room(voter), since, voter)
+            (not contacts.has_room(voter), self._avoids_leading.get(voter, False), since, voter)
             for voter in voters
             if (since := contacts.linked_since_ms(voter)) is not None
         ]
-        return min(found)[2] if found else 0
+        return min(found)[-1] if found else 0
 
     def is_learner(self, state: State) -> bool:
         """Whether this member is a learner."""

@@ -146,6 +146,7 @@ class Greeted(NamedTuple):
     incarnation: int
     counts: bool
     reads: int = 0
+    avoids_leading: bool = False
 
 
 class StatesDiffer(NamedTuple):

@@ -190,6 +190,7 @@ class Metrics:
     refuses_clients: int = attrs.field(default=0, kw_only=True)
     two_histories: int = attrs.field(default=0, kw_only=True)
     members_unreachable: int = attrs.field(default=0, kw_only=True)
+    unacknowledged_repairs: int = attrs.field(default=0, kw_only=True)
     lost_writes: int = attrs.field(default=0, kw_only=True)
     disk_stalled: int = attrs.field(default=0, kw_only=True)
     leader_changes_seen_total: int = 0

@@ -141,6 +141,8 @@ class Greeter:
     departure: Departure | None = field(default=None, init=False)
     restart_contacts: Sequence[Contact] | None = field(default=None, init=False)
     """Set once this member must restart (`departure`): the members that it knows."""
+    has_predecessor: bool = field(default=False, init=False)
+    """Whether this directory was empty while a member table named another one for its member."""
     _doubts: dict[int, Doubt] = field(factory=dict[int, Doubt], init=False)
     _silent_since_ms: dict[int, int] = field(factory=dict[int, int], init=False)
     """For each member with a doubt or a dispute: about the time of its last greeting."""
@@ -278,13 +280,16 @@ class Greeter:
             theirs = Verdict.COUNTS if mine is Verdict.COUNTS else Verdict.AGAIN
         elif theirs is not Verdict.COUNTS and challenge.standing != view.own.standing:
             theirs = Verdict.AGAIN  # It has judged a claim that no longer holds.
+        is_new = view.own.is_blank or view.own.standing == Standing.EMPTY
+        if is_new and claim.names_you[0] not in (0, self.incarnation.number):
+            self.has_predecessor = True
         self._learn(hello, claim, view, mine, theirs)
         mine = restrained(mine, self.conduct, claim)
         if mine is theirs is Verdict.COUNTS:
             # Without disk space to remember it, no vote of it may count.
             if self.departure or not self._remember(peer, claim):
                 return Verdict.AGAIN
-            self.give(Greeted(peer, claim.incarnation, True, hello.reads))
+            self.give(Greeted(peer, claim.incarnation, True, hello.reads, hello.avoids_leading))
             self._forget_waiting_strangers()
             is_used = not (self.disputes and view.own.has_history)
             if self.consent is not None and claim.leader == peer and is_used:

@@ -39,7 +39,7 @@ _READS = Struct(">4sB")
 _READS_MARK = b"CMD1"
 _STATE = Struct(">4sQQQQ??????B")
 _STATE_MARK = b"DIR2"
-_MORE = Struct(">4s??")
+_MORE = Struct(">4s???")
 _MORE_MARK = b"DIR3"
 _LANDMARK = Struct(">QQ")
 _URL_BYTES_MAX = 1024
@@ -119,6 +119,8 @@ class Hello:
     """Whether the sender, as leader, replaces data directories without an operator's consent."""
     reads_introductions: bool = field(default=False, kw_only=True)
     """False from releases up to 0.2.0."""
+    avoids_leading: bool = field(default=False, kw_only=True)
+    """Whether the sender runs with `--avoid-leading`; False from releases up to 0.2.0."""
 
     @property
     def version(self) -> int | None:
@@ -151,8 +153,9 @@ def encode_hello(hello: Hello) -> bytes:
         return head
     reads = _READS.pack(_READS_MARK, hello.reads) if hello.reads else b""
     state = _encode_state(hello.claim, replaces=hello.replaces) if hello.exchanges_verdicts else b""
-    if state and (hello.reads_introductions or hello.claim.accepts_copies):
-        state += _MORE.pack(_MORE_MARK, hello.reads_introductions, hello.claim.accepts_copies)
+    more = hello.reads_introductions, hello.claim.accepts_copies, hello.avoids_leading
+    if state and any(more):
+        state += _MORE.pack(_MORE_MARK, *more)
     return head + _encode_claim(hello.claim, hello.urls) + reads + state
 
 
@@ -190,16 +193,16 @@ def decode_hello(body: bytes) -> Hello:
     if rest.startswith(_READS_MARK) and len(rest) >= _READS.size:
         _, reads = _READS.unpack_from(rest)
         rest = rest[_READS.size :]
-    replaces, reads_introductions = True, False
+    replaces, reads_introductions, avoids_leading = True, False, False
     if claim is not None and rest.startswith(_STATE_MARK):
         claim, replaces = _with_state(claim, rest)
         rest = rest[_STATE.size + len(claim.landmarks) * _LANDMARK.size :]
         if rest.startswith(_MORE_MARK) and len(rest) >= _MORE.size:
-            _, reads_introductions, accepts_copies = _MORE.unpack_from(rest)
+            _, reads_introductions, accepts_copies, avoids_leading = _MORE.unpack_from(rest)
             claim = claim._replace(accepts_copies=accepts_copies)
     return Hello(
         cluster_id, sender, target, life, oldest, newest, claim, urls, reads, replaces=replaces,
-        reads_introductions=reads_introductions,
+        reads_introductions=reads_introductions, avoids_leading=avoids_leading,
     )  # fmt: skip
 
 

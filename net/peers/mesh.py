@@ -475,6 +475,7 @@ class Mesh:
             reads=NEWEST_KIND,
             replaces=greeter.driver.node.config.replaces_directories,
             reads_introductions=True,
+            avoids_leading=greeter.driver.node.config.avoids_leading,
         )
 
     # Strangers.

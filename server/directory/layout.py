@@ -38,6 +38,8 @@ ROOM_TRIAL: Final = "room.new"
 SWITCH: Final = "switch"
 TAKEOVER_TRIAL: Final = "taking-over-dry-run"
 TOOK_OVER: Final = "took-over"
+WAS_DAMAGED: Final = "was-damaged"
+WAS_REPLACED: Final = "was-replaced"
 
 LOST_WRITES: Final = "LOST-WRITES"
 """In a folder of old data that may have writes which the cluster lacks."""
@@ -121,6 +123,8 @@ ROLES: Final[Mapping[str, Role]] = {
     NO_ROLLBACK: Role.FIXED,
     RESERVE: Role.FIXED,
     SWITCH: Role.FIXED,
+    WAS_DAMAGED: Role.FIXED,
+    WAS_REPLACED: Role.FIXED,
     BACKUP_SCRATCH: Role.SCRATCH,
     GIVEN_UP: Role.SCRATCH,
     ROOM_TRIAL: Role.SCRATCH,

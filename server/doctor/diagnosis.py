@@ -12,7 +12,16 @@ from core.cluster.disputes import FORKS, Matter
 from core.model.limits import LEASE_COST_BYTES, VERSION_COST_BYTES
 from net.store.escaping import printable
 from server.configuration.memory import NEAR_LIMIT_PERCENT, size_text
-from server.doctor.facts import MEMBER_CERTIFICATE, OLDER_RELEASE, VOTER, Facts, Member, Vitals
+from server.directory.repairs import Repair
+from server.doctor.facts import (
+    JOINING,
+    MEMBER_CERTIFICATE,
+    OLDER_RELEASE,
+    VOTER,
+    Facts,
+    Member,
+    Vitals,
+)
 from server.doctor.history import DAY_S, RECENT_S
 from server.doctor.wording import counted, percent, prefix_text, span_text
 
@@ -39,6 +48,7 @@ ARCHIVE_LATE_S: Final = 120
 CERTIFICATE_WARNING_S: Final = 30 * DAY_S
 _NEED_CONSENT: Final = (Matter.CONSENT, Matter.OTHER_NEEDS_CONSENT)
 _STRANGERS: Final = (Matter.OTHER_CLUSTER, Matter.NOT_ADDED)
+_ACKNOWLEDGE: Final = "Then run `trine acknowledge DIR` on its machine."
 _LATELY: Final = f"in the last {span_text(RECENT_S)}"
 
 
@@ -99,9 +109,10 @@ def clock_offset_ms(facts: Facts, member: Member) -> int:
 
 
 def _voters(facts: Facts) -> tuple[int, int]:
-    """Return how many voters are up, and how many there are."""
+    """Return how many voters are up with a data directory that counts, and how many there are."""
     voters = [each for each in facts.members if each.role == VOTER]
-    return sum(not facts.is_down(each) for each in voters), len(voters)
+    unfit = {each.id for each in facts.reports if each.refuses_clients and not each.leader}
+    return sum(not facts.is_down(each) and each.id not in unfit for each in voters), len(voters)
 
 
 def _quorum(facts: Facts) -> Iterator[Finding]:
@@ -111,8 +122,8 @@ def _quorum(facts: Facts) -> Iterator[Finding]:
             "critical", "quorum",
             f"No quorum: {facts.label_of(facts.examiner)} reaches {up} of {voters} voters, and "
             f"writes need {voters // 2 + 1}.",
-            "Start the other voters, or mend the network. Only if they are lost for good, see "
-            "`trine recover --help`.",
+            "Start the other voters on their own data directories, or mend the network. Only if "
+            "they are lost for good, see `trine recover --help`.",
         )  # fmt: skip
     elif not facts.leader:
         yield Finding(
@@ -410,7 +421,9 @@ def _directories(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 "warning", "directory",
                 f"{facts.label_of(own.id)} serves no client: it does not have the data yet.",
-                "Wait: it gets the data from the leader. If this lasts, read its log.", own.id,
+                "Wait: it gets the data from the leader. If this lasts, read its log."
+                if facts.leader else "Only a leader can send it: bring back the quorum first.",
+                own.id,
             )  # fmt: skip
 
 
@@ -425,6 +438,24 @@ def _lost_writes(_: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
             "acknowledged writes that the cluster lacks.",
             "They are in its data directory, in the folder before-join-TIME with the file "
             "LOST-WRITES. Read that file, and delete it when you are done.",
+        )  # fmt: skip
+
+
+def _replacement(facts: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
+    if vitals.refuses_clients:
+        return  # `_directories` says what it waits for.
+    if member.role == JOINING:
+        yield Finding(
+            "warning", "vote", f"{member.label} does not vote yet.",
+            "Stop no other member until it has caught up, and passes /readyz." if facts.leader
+            else "Only a leader can give it the vote: bring back the quorum first.",
+        )  # fmt: skip
+    if Repair.DIRECTORY in (vitals.repairs or ()):
+        yield Finding(
+            "warning", "replaced",
+            f"The data directory of {member.label} was replaced: it was empty, old or damaged.",
+            "Check its disk. If its volume is not mounted, stop the member, mount it, and start "
+            f"the member while the others have a quorum. {_ACKNOWLEDGE}",
         )  # fmt: skip
 
 
@@ -514,7 +545,13 @@ def _damage(_: Facts, member: Member, vitals: Vitals) -> Iterator[Finding]:
             f"A file of {member.label} is damaged. It goes on from memory, and writes a new one.",
             "Do not kill it. If this lasts, its log says why: it needs room for a second store.",
         )  # fmt: skip
-    elif vitals.damage_found:
+    elif Repair.FILE in (vitals.repairs or ()):
+        files = counted(vitals.damage_found or 1, "damaged file")
+        yield Finding(
+            "warning", "damage", f"{member.label} has repaired {files}.",
+            f"Check its disk and its memory. {_ACKNOWLEDGE}",
+        )  # fmt: skip
+    elif vitals.damage_found and vitals.repairs is None:
         yield Finding(
             "warning", "damage",
             f"{member.label} has repaired {counted(vitals.damage_found, 'damaged file')} since its "
@@ -603,5 +640,5 @@ _CLUSTER_RULES: Final = (
     _upgrade,
 )
 _MEMBER_RULES: Final = (
-    _replication, _lost_writes, _disk, _damage, _machine, _certificates, _clients,
+    _replication, _replacement, _lost_writes, _disk, _damage, _machine, _certificates, _clients,
 )  # fmt: skip

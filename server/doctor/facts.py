@@ -15,6 +15,7 @@ from server.doctor.activity import Activity
 T = TypeVar("T")
 
 VOTER: Final = "voter"
+JOINING: Final = "joining"
 MEMBER_CERTIFICATE: Final = "member.crt"
 """In a cluster with tokens; the member renews it."""
 OLDER_RELEASE: Final = "it runs an older release"
@@ -108,6 +109,8 @@ class Vitals(NamedTuple):
     archive_from_s: int = 0
     archive_until_s: int = 0
     is_archive_writer: bool = False
+    repairs: tuple[str, ...] | None = None
+    """Unacknowledged values of `server.directory.repairs.Repair`; None before release 0.3.0."""
 
 
 class Member(NamedTuple):
@@ -185,9 +188,14 @@ class Facts(NamedTuple):
 
     @property
     def leader(self) -> str:
-        """The id of the leader that the examiner knows, else one that another knows; or ""."""
+        """The id of the leader that the examiner knows, else one that another knows; or "".
+
+        A member that is down, or that knows no leader itself, does not lead, whatever others say.
+        """
+        gone = {each.id for each in self.members if self.is_down(each)}
+        gone |= {each.id for each in self.reports if not each.leader}
         known = sorted(self.reports, key=lambda each: each.id != self.examiner)
-        return next((each.leader for each in known if each.leader), "")
+        return next((each.leader for each in known if each.leader and each.leader not in gone), "")
 
     @property
     def quota_bytes(self) -> int:

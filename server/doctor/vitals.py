@@ -18,6 +18,7 @@ from net.transport.tls import file_validity
 from server.configuration.config import Config
 from server.configuration.memory import memory_use, resident_bytes
 from server.directory.rejoining import folders_with_lost_writes
+from server.directory.repairs import unacknowledged
 from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Refused, Vitals
 from server.doctor.history import History, Sample
 from server.version import TRINE_BUILD
@@ -68,6 +69,7 @@ class Instruments:
         metrics.two_histories = sum(each.matter in FORKS for each in self._refused())
         metrics.refuses_clients = int(self._greeter is not None and self._greeter.refuses_clients)
         metrics.lost_writes = len(list(folders_with_lost_writes(RealDisk(), self._config.data_dir)))
+        metrics.unacknowledged_repairs = len(self._repairs())
         metrics.clock_s = round(time.time())
         ends_s = [each.ends_s for each in certificates(self._config)]
         metrics.certificate_expiry_s = min(ends_s + client_certificate_ends(state), default=0)
@@ -118,10 +120,14 @@ class Instruments:
             refuses_clients=bool(metrics.refuses_clients),
             refused=self._refused(),
             lost_writes=metrics.lost_writes,
+            repairs=self._repairs(),
             raft_engine=self._config.raft_engine,
             compacts_for_room=driver.node.config.compacts_for_room,
             disarms_nospace=driver.node.config.disarms_nospace,
         )
+
+    def _repairs(self) -> tuple[str, ...]:
+        return tuple(each.value for each in unacknowledged(RealDisk(), self._config.data_dir))
 
     def _refused(self) -> tuple[Refused, ...]:
         disputes = {} if self._greeter is None else self._greeter.disputes

@@ -167,6 +167,11 @@ GAUGES: Final[tuple[Scalar, ...]] = (
         "members_unreachable",
     ),
     (
+        "trine_unacknowledged_repairs",
+        "Kinds of repair of this data directory since the last trine acknowledge.",
+        "unacknowledged_repairs",
+    ),
+    (
         "trine_folders_with_lost_writes",
         "Number of folders before-join-TIME that may hold writes which the cluster lacks.",
         "lost_writes",

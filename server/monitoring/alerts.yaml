@@ -244,6 +244,14 @@ groups:
           summary: '{{ $labels.instance }} has old files with writes that the cluster may lack.'
           description: Read the file LOST-WRITES in its data directory's folder before-join-TIME.
 
+      - alert: TrineMemberRepaired
+        expr: |
+          trine_unacknowledged_repairs{job="trine"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has replaced its data directory, or a damaged file.'
+          description: Check its disk, and that its volume is mounted. Then run trine acknowledge DIR on its machine.
+
       - alert: TrineDirectoryRefused
         expr: |
           trine_directory_refused{job="trine"} == 1

@@ -40,6 +40,7 @@ from server.process.leader_log import ClusterLog
 from server.process.member_view import ControlServices
 from server.process.monitor import MonitorRequests
 from server.process.platform import Platform
+from server.process.repair_traces import RepairTraces
 from server.version import TRINE_BUILD
 
 if TYPE_CHECKING:
@@ -107,7 +108,8 @@ def assemble(
     frontend = Frontend(driver, services, maintenance, port, handle)
     lines = ClusterLog(log, driver)
     on_leader = None if peers is None else lines.on_leader
-    loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers, on_leader, lines.on_news)
+    on_news = partial(_report, lines, RepairTraces(opened, config.data_dir, log))
+    loop = MemberLoop(driver, host, maintenance.inbox, frontend, peers, on_leader, on_news)
     reactor = Reactor(
         sockets, MemberApplication(loop, port, peers), log,
         now_ms=platform.now_ms, date=platform.date, boundary=boundary,
@@ -117,6 +119,11 @@ def assemble(
         peers.start(sockets.wake, port.dirty)
     credentials = maintenance.auth.credentials
     return Assembled(loop, handle, endpoint, control, reactor, departures, credentials)
+
+
+def _report(lines: ClusterLog, traces: RepairTraces) -> None:
+    lines.on_news()
+    traces.look()
 
 
 def _departures(

@@ -33,6 +33,7 @@ from server.directory.rejoining import (
     rejoin,
     resume,
 )
+from server.directory.repairs import Repair, record
 
 Restart = Callable[[Directory, str], object]
 """Prepares the directory of a stopped member for its next start; also takes a timestamp."""
@@ -96,7 +97,7 @@ class Departures:
         # Clients know this error, and try another member.
         self._handle.refuse_clients(NO_LEADER if refuses else None)
         if self._is_on_new_files and greeter.is_settled:
-            self._restart_with(mark_complete)
+            self._restart_with(_complete)
         if greeter.restart_contacts is not None and self.restart is None:
             self._depart(greeter.restart_contacts)
 
@@ -120,6 +121,11 @@ class Departures:
             self.restart = restart
             self._handle.refuse_clients(NO_LEADER)
             self._stop()
+
+
+def _complete(where: Directory, stamp: str) -> None:
+    record(where.disk, where.data, Repair.DIRECTORY)
+    mark_complete(where, stamp)
 
 
 def _leave(back: Return, where: Directory, stamp: str) -> None:

@@ -12,6 +12,7 @@ from core.events.inputs import (
     Deposed,
     Elected,
     ForwardedRequestReceived,
+    Greeted,
     LeaderAnswered,
     Linked,
     Lost,
@@ -370,3 +371,14 @@ def test_only_a_member_that_is_meant_to_vote_awaits_it(
     config = attrs.evolve(CONFIG, voters_wanted=voters_wanted)
     node = World(member(1, role), *map(member, range(2, 2 + other_voters)), config=config).node
     assert node.membership.awaits_vote(node.state) is awaits
+
+
+def test_a_voter_that_avoids_leading_succeeds_only_if_no_other_is_connected() -> None:
+    node = World().lead().connect(2).connect(3).node
+    node.step(Progressed({2: 1, 3: 1}, 1))
+    assert node.membership.successor(node.state) == 2
+    node.step(Greeted(2, 102, counts=True, avoids_leading=True))
+    assert node.membership.successor(node.state) == 3
+    assert node.membership.voters_in_sync(node.state) == [3, 2]
+    node.step(Linked(3, up=False))
+    assert node.membership.successor(node.state) == 2

@@ -92,7 +92,7 @@ def test_the_largest_greeting_is_read_by_the_released_build() -> None:
     claim = Claim(5, lives, successor=6)
     assert len(encode_hello(Hello(1, 2, 3, 4, claim=claim, urls=urls, reads=44))) <= 4096
     claim = claim._replace(landmarks=tuple((each, each) for each in range(LANDMARKS_MAX)))
-    hello = Hello(1, 2, 3, 4, claim=claim, urls=urls, reads=44, replaces=False)
+    hello = Hello(1, 2, 3, 4, claim=claim, urls=urls, reads=44, replaces=False, avoids_leading=True)
     said = encode_verdict(Verdict.OTHER_HISTORY, hello)
     assert len(said) <= GREETING_BYTES_MAX
     assert decode_verdict(said) == (Verdict.OTHER_HISTORY, hello)

@@ -77,7 +77,9 @@ def applied(
         replaced_at=lambda _: 0,
     )
     node = SimpleNamespace(
-        state=state, agreement=Agreement(), config=SimpleNamespace(replaces_directories=True)
+        state=state,
+        agreement=Agreement(),
+        config=SimpleNamespace(replaces_directories=True, avoids_leading=False),
     )
     return cast(
         Driver,

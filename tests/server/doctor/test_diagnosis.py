@@ -91,6 +91,14 @@ SICK = [
                     applied_term=2, refused=(Refused("a", "two-histories", 80, 3, True),)))),
     ("critical histories", "same restore", on_b(refused=(Refused("f", "other-cluster"),))),
     ("warning directory", "trine member add", on_b(refused=(Refused("f", "other-not-added"),))),
+    ("warning replaced", "trine acknowledge DIR", on_b(repairs=("was-replaced",))),
+    ("warning damage", "trine acknowledge DIR", on_b(repairs=("was-damaged",))),
+    ("critical quorum, warning down, warning vote, note voters", "node-a reaches 1 of 2 voters",
+     cluster(member("a", linked=("b",), leader=""), silent("c"),
+             member("b", linked=("a",), leader="c")._replace(role="joining"))),
+    ("critical quorum, warning directory, warning vote, note voters", "reaches 1 of 2 voters",
+     cluster(member("a", leader=""), member("b", leader="c")._replace(role="joining"),
+             member("c", leader="", refuses_clients=True))),
     ("critical lost", "LOST-WRITES", on_b(lost_writes=1)),
     ("warning directory", "the leader replaces it",
      on_b(refuses_clients=True, leader="", refused=(Refused("a", "outdated"),))),
@@ -244,3 +252,15 @@ def test_old_copies_but_no_empty_members_may_elect_the_newest(index: int, is_nam
     newest = member("c", leader="", linked=(), applied_index=9)
     found = diagnose(cluster(member("a", **old), member("b", **old), newest))
     assert any("--accept-copies DIR` on node-c" in each.remedy for each in found) == is_named
+
+
+@pytest.mark.parametrize("refused", [(), (Refused("a", "outdated"),)])
+def test_no_remedy_waits_for_a_leader_that_has_lost_its_own_data(refused) -> None:
+    emptied = member("c", leader="", refuses_clients=True, refused=refused)
+    found = diagnose(cluster(member("a", leader=""), member("b", leader="c"), emptied))
+    assert [each.check for each in found] == ["leader", "directory"]
+    assert found[1].remedy.startswith("Only a leader can")
+
+
+def test_acknowledged_damage_is_no_finding() -> None:
+    assert diagnose(on_b(damage_found=2, repairs=())) == []

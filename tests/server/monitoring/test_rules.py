@@ -84,6 +84,7 @@ CASES: list[tuple[str, str, Changes]] = [
     ("DiskFull", "healthy", {"trine_disk_full": "1+0"}),
     ("TwoHistories", "healthy", {"trine_members_with_another_history": "1+0"}),
     ("WritesLost", "healthy", {"trine_folders_with_lost_writes": "1+0"}),
+    ("MemberRepaired", "healthy", {"trine_unacknowledged_repairs": "1+0"}),
     ("DirectoryRefused", "healthy", {"trine_directory_refused": "1+0"}),
     ("DiskStalled", "healthy", {"trine_disk_stalled": "1+0"}),
     ("StorageDamaged", "healthy", {"trine_storage_damaged": "1+0"}),
