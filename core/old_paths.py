@@ -165,6 +165,7 @@ MODULES: Final[Mapping[str, str]] = {
     "server.check": "server.cli.check",
     "server.ciphers": "server.configuration.ciphers",
     "server.cli.k8s_dqlite": "server.client.k8s_dqlite",
+    "server.cli.cautions": "server.restore.cautions",
     "server.cli.live_move": "server.move.live_move",
     "server.cli.move_sources": "server.move.sources",
     "server.cli.move_sources.choice": "server.move.sources.choice",

@@ -185,7 +185,7 @@ class Disk(Protocol):
         ...
 
     def rename(self, old: str, new: str) -> None:
-        """Rename a file; an existing file with the new name is replaced."""
+        """Rename a file or a directory; an existing file with the new name is replaced."""
         ...
 
     def unlink(self, path: str) -> None: ...
@@ -281,6 +281,17 @@ def drop_cached(file: File, size_bytes: int = 0) -> None:
         os.posix_fadvise(file.fileno(), 0, size_bytes, os.POSIX_FADV_DONTNEED)
 
 
+def is_folder(disk: Disk, path: str) -> bool:
+    """Whether a path is a directory."""
+    if not disk.exists(path):
+        return False
+    try:
+        disk.list_directory(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
+
+
 class RealLock:
     """`Lock` by flock on a descriptor."""
 
@@ -307,6 +318,11 @@ def hold(path: str, *, alone: bool) -> RealLock:
         os.close(descriptor)
         raise DiskLocked(path, lock_owner(path) or "another process") from None
     return RealLock(descriptor)
+
+
+def hold_on(disk: Disk, path: str, *, alone: bool) -> Lock:
+    """Do as `hold` on any disk without keys."""
+    return hold(path, alone=alone) if isinstance(disk, RealDisk) else disk.lock(path)
 
 
 class RealDisk:

@@ -16,7 +16,6 @@ from net.encryption.keys import KeyMissing, Keyring, KeysUnreadable
 from net.encryption.source import KeySource
 from net.store.encrypted_disk import with_keys
 from net.store.errors import StoreError
-from server.cli.snapshots import NewMember, restore_member
 from server.client import calls
 from server.client.snapshots import SnapshotBroken, write_snapshot
 from server.configuration.config import ConfigError
@@ -24,6 +23,7 @@ from server.configuration.parsing import Reader
 from server.directory.checking import examine, examine_foreign
 from server.embedding.configuration import Configuration, config_of, configure, settings_of
 from server.embedding.member import Member, MemberError
+from server.restore.new_directory import NewMember, restore_member
 
 __all__ = [
     "ConfigError",

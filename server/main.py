@@ -61,6 +61,7 @@ _COMMANDS: Final = {
     "certs": ("server.cli.certs", "Make, renew, list and revoke certificates."),
     "move-leader": ("server.cli.members", "Transfer leadership to another member."),
     "snapshot": ("server.cli.snapshots", "Save, inspect and restore snapshots."),
+    "restore": ("server.cli.restore", "Replace the data of a stopped member by a backup."),
     "backup": ("server.cli.backup", "List, verify, fetch and prune scheduled backups."),
     "move": (
         "server.cli.move",

@@ -51,6 +51,7 @@ OWNERS = {
         "server/cli",
         "server/cli/history",
         "server/cli/kv",
+        "server/restore",
         "server/client",
         "sim",
         "sim/batches",

@@ -14,7 +14,7 @@ from core.apply.membership import publish, reconfigure
 from core.apply.txn import check_put_against, delete_range, put, run
 from core.auth.commands import AuthChange, Authenticate
 from core.auth.permissions import refusal as denial
-from core.management.commands import ManagementChange
+from core.management.commands import ManagementChange, delete
 from core.model.answers import (
     AlarmAnswer,
     Answer,
@@ -63,6 +63,7 @@ from core.model.operations import (
 from core.model.records import Version
 from core.model.tuples import new
 from core.mvcc.compaction import compact
+from core.mvcc.raising import AWAITED, awaits_revision, raise_revision
 from core.mvcc.ranges import PageCounts
 from core.mvcc.state import Lease, State, add_lease, drop_lease
 from core.mvcc.writes import Writer
@@ -279,10 +280,16 @@ def _expire(state: State, command: LeaseExpire, term: int) -> Applied:
     lease = state.leases.get(command.id)
     if lease is None or command.term != term or lease.generation != command.generation:
         return Applied(Done(state.revision))
+    if awaits_revision(state):  # INV-RAISED-FIRST; the lessor proposes it again.
+        return Applied(Done(state.revision))
     return apply_revoke(state, command.id)
 
 
 def _compact(state: State, command: Compact) -> Applied:
+    if command.revision > state.revision and awaits_revision(state):
+        raise_revision(state, command.revision)
+        facts = CompactedTo(command.revision), *manage(state, [delete(AWAITED)])[2]
+        return Applied(CompactAnswer(state.revision), (), facts)
     failure = compact(state, command.revision)
     if failure is not None:
         return Applied(failure)

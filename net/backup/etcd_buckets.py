@@ -9,12 +9,15 @@
     auth             whether users count; authUsers and authRoles: who they are
     trineSettings    name -> row of a lasting setting, such as a limit. Only if there is one;
                      etcd and release 0.1 pass over it
+    trineOrigin      notes for a restored store: the cluster that had this data, and its protection.
+                     etcd and releases up to 0.2 pass over it
 
 A compaction is *scheduled* at once, and *finished* when its rows are freed. etcd frees what is left
 at its next start, and so does Trine.
 """
 
 import json
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from struct import Struct, error
@@ -34,18 +37,21 @@ from core.mvcc.state import NOT_COMPACTED
 from net.backup import etcd_auth
 from net.backup.bbolt import Pair, Reader, Writer
 from net.backup.facts import STORAGE_VERSION
-from net.backup.source import COUNTER_MAX
+from net.backup.source import COUNTER_MAX, NO_NOTES
 from net.disk import File
 from net.observe.excerpts import excerpt
 from net.pb import kv_pb2, rpc_pb2 as pb, storage_pb2
-from net.store.batch import AuthRow, ChangeRow, unsigned
+from net.store.batch import AuthRow, ChangeRow, Note, unsigned
 from net.store.errors import StoreError
+from net.store.meta import PREDECESSOR_NOTE, PROTECTION_NOTE
 
 _REVISION: Final = Struct(">QcQ")
 _TOMBSTONE_BYTES: Final = _REVISION.size + 1
 _CONSISTENT_INDEX, _TERM = b"consistent_index", b"term"
 _SCHEDULED, _FINISHED = b"scheduledCompactRev", b"finishedCompactRev"
 _SETTINGS: Final = b"trineSettings"
+_ORIGIN: Final = b"trineOrigin"
+_ORIGIN_NOTES: Final = {PREDECESSOR_NOTE: rb"[0-9a-f]{16}", PROTECTION_NOTE: rb"[a-z_]{1,64}"}
 _ID_MAX: Final = (1 << 64) - 1
 _CAUSE_CHARACTERS_MAX: Final = 200
 T = TypeVar("T", bound=Message)
@@ -59,6 +65,7 @@ def write(
     *,
     scrubbed: int,
     sync: Callable[[], object] | None = None,
+    notes: Mapping[str, Note] = NO_NOTES,
 ) -> int:
     """Write a database from rows in the order of their numbers; return its size in bytes.
 
@@ -78,6 +85,8 @@ def write(
     writer.bucket(b"members", sorted(map(_member_pair, members.values())))
     writer.bucket(b"members_removed", sorted((b"%x" % each, b"removed") for each in removed))
     writer.bucket(b"meta", _meta_pairs(facts, members, scrubbed))
+    if origin := [(e.encode(), str(notes[e]).encode()) for e in _ORIGIN_NOTES if notes.get(e)]:
+        writer.bucket(_ORIGIN, sorted(origin))
     if settings := lasting_rows(from_stored(facts.auth)):
         writer.bucket(_SETTINGS, sorted((name.encode(), body) for _, name, body in settings))
     return writer.finish()
@@ -299,6 +308,17 @@ class Database:
             return [stored(row_of(NAMES[Setting], name.decode(), body)) for name, body in pairs]
         except ValueError as broken:
             raise self._damage("settings", broken) from broken
+
+    def notes(self) -> dict[str, Note]:
+        """Return the notes that Trine has added for a restored store."""
+        found = dict(self.reader.items(_ORIGIN))
+        notes: dict[str, Note] = {}
+        for name, form in _ORIGIN_NOTES.items():
+            if (value := found.get(name.encode())) is not None:
+                if not re.fullmatch(form, value):
+                    raise self._damage("origin", ValueError(f"its {name} is malformed"))
+                notes[name] = value.decode()
+        return notes
 
     def members(self) -> Table:
         """Return the members as rows of Trine's table."""

@@ -22,12 +22,12 @@ from core.model.members import Member, MemberRole, from_rows
 from net.backup import etcd_log
 from net.backup.etcd_buckets import Database, member_of
 from net.disk import Disk
+from net.file_names import ETCD_SNAPSHOTS
 from net.observe.excerpts import excerpt
 from net.pb.storage_pb2 import ConfChange, Entry, SnapFile, Snapshot
 from net.store.errors import StoreError
 
 _ADD, _REMOVE, _UPDATE, _ADD_LEARNER = range(4)
-_SNAPSHOTS: Final = "member/snap"
 _MALFORMED: Final = (DecodeError, ValueError, KeyError, TypeError, AttributeError, RecursionError)
 """What reading JSON of an unexpected shape raises."""
 
@@ -84,7 +84,7 @@ def members_of(
     found = _Membership(database.index, dict(listed), set(removed), has_one_learner_at_most=False)
     changes: Iterable[Entry] = (entry for entry in log.entries if entry.Type)
     if not database.version:
-        stored = _newest_v2_store(disk, os.path.join(directory, _SNAPSHOTS))
+        stored = _newest_v2_store(disk, os.path.join(directory, ETCD_SNAPSHOTS))
         if (since := etcd_log.configuration_changes(disk, log_dir, stored.index)) is not None:
             found, changes = stored, since
     found.follow(changes, max(log.commit_index, database.index), directory)

@@ -52,9 +52,16 @@ def save(
     file = disk.create(path)
     try:
         with database.reading(), _syncing(file) if has_threads else nullcontext() as sync:
-            facts, scrubbed = facts_in(database), meta.read(database).scrubbed
+            facts, known = facts_in(database), meta.read(database)
             rows = database.each("SELECT * FROM change ORDER BY number")
-            size = etcd_buckets.write(file, facts, rows, scrubbed=scrubbed, sync=sync)
+            size = etcd_buckets.write(
+                file,
+                facts,
+                rows,
+                scrubbed=known.scrubbed,
+                sync=sync,
+                notes=meta.notes_for_restore(known),
+            )
             if inspect is not None:
                 inspect(database)
         digest = append_hash(file, size)

@@ -33,19 +33,21 @@ from net.backup import etcd_log
 from net.backup.etcd_buckets import Database
 from net.backup.etcd_members import members_of
 from net.backup.source import NO_NOTES
-from net.disk import Disk, DiskLocked, File, hold
+from net.disk import Disk, DiskLocked, File, hold_on
+from net.file_names import ETCD_DATABASE, ETCD_LOG, ETCD_SNAPSHOTS
 from net.observe.excerpts import excerpt
 from net.passwords import COST_DEFAULT, hash_of
 from net.pb import auth_pb2, rpc_pb2 as pb
 from net.pb.decode import change_of, delete_command, put_command, txn_command
 from net.pb.storage_pb2 import ConfChange, Entry, InternalRaftRequest
 from net.store import seal
-from net.store.batch import ChangeRow
+from net.store.batch import ChangeRow, Note
+from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreError
 
-DATABASE: Final = "member/snap/db"
+DATABASE: Final = ETCD_DATABASE
 """Where the database is in a data directory."""
-LOG: Final = "member/wal"
+LOG: Final = ETCD_LOG
 _NORMAL: Final = 0
 _SECOND_API: Final = re.compile(rb"\x08[\x80-\xff]{0,9}[\x00-\x7f]\x12")
 """An id and a method begin a request of etcd's second API, by which 3.5 keeps its members."""
@@ -54,11 +56,12 @@ _SECOND_API: Final = re.compile(rb"\x08[\x80-\xff]{0,9}[\x00-\x7f]\x12")
 class EtcdFile:
     """A database in one file, with or without a hash behind it."""
 
-    notes = NO_NOTES
+    notes: Mapping[str, Note] = NO_NOTES
 
     def __init__(self, file: File, digest: bytes) -> None:
         self.digest = digest
         self.database = Database(file)
+        self.notes = self.database.notes()
         version = self.database.version.removesuffix(".0")
         self.name = f"a database of etcd {version}" if version else "a database of etcd"
         self.scrubbed = self.database.finished
@@ -80,7 +83,7 @@ class EtcdFile:
 class EtcdDirectory:
     """The data directory of a stopped etcd: its database, and what only its log has."""
 
-    notes = NO_NOTES
+    notes: Mapping[str, Note] = NO_NOTES
     name = "a data directory of etcd"
 
     def __init__(self, disk: Disk, directory: str, log: str = "") -> None:
@@ -90,7 +93,7 @@ class EtcdDirectory:
         self._disk, self._directory, self._log_dir = disk, directory, log
         with ExitStack() as opened:
             try:
-                opened.callback(hold(path, alone=False).release)
+                opened.callback(hold_on(plain_of(disk), path, alone=False).release)
             except DiskLocked as error:
                 raise StoreError(
                     f"{error.filename} is {error.strerror} Stop that etcd, or take a snapshot "
@@ -107,6 +110,8 @@ class EtcdDirectory:
             for entry in self._entries:
                 known.update(entry.SerializeToString())
             self.digest = known.digest()
+            if self.is_just_restored:  # Else etcd has served the data since, in its own way.
+                self.notes = self.database.notes()
             self._opened = opened.pop_all()
         self.scrubbed = self.database.finished
         self._facts: Facts | None = None
@@ -120,6 +125,16 @@ class EtcdDirectory:
     def member_ids(self) -> set[int]:
         """The ids of `members`, and its own."""
         return {self.log.member_id, *self.members}
+
+    @property
+    def is_just_restored(self) -> bool:
+        """Whether etcdutl restored it, and no leader has written to it since.
+
+        etcdutl ends the log with a snapshot in term 1. Every leader has a higher term.
+        """
+        index = self.log.commit_index
+        snapshot = os.path.join(self._directory, ETCD_SNAPSHOTS, f"{1:016x}-{index:016x}.snap")
+        return self.database.index + len(self._entries) == index and self._disk.exists(snapshot)
 
     @property
     def may_lack_commits(self) -> bool:

@@ -9,6 +9,8 @@ import re
 from pathlib import Path
 from typing import Final
 
+from net.file_names import ETCD_SNAPSHOTS
+
 _IN_SNAPSHOT: Final = re.compile(rb'"Path":"/1/')
 _IN_LOG: Final = re.compile(rb"\x12(?:\x03PUT|\x04POST)\x1a[\x80-\xff]?[\x00-\x7f]/1/")
 """Method and path of a request."""
@@ -16,7 +18,7 @@ _IN_LOG: Final = re.compile(rb"\x12(?:\x03PUT|\x04POST)\x1a[\x80-\xff]?[\x00-\x7
 
 def may_have_v2_keys(data_dir: str, log_dir: str) -> bool:
     """Whether a client wrote such a key; it may have been deleted since. Raises OSError."""
-    newest = sorted(Path(data_dir, "member", "snap").glob("*.snap"))[-1:]
+    newest = sorted(Path(data_dir, ETCD_SNAPSHOTS).glob("*.snap"))[-1:]
     return any(_has(each, _IN_SNAPSHOT) for each in newest) or any(
         _has(each, _IN_LOG) for each in Path(log_dir).glob("*.wal")
     )

@@ -26,6 +26,7 @@ class Followed:
         ending: Callable[[], Ending],
     ) -> None:
         self.scrubbed = copy.scrubbed
+        self.notes = copy.notes
         self._copy = copy
         self._later = later
         self._ending = ending

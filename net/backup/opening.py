@@ -13,6 +13,7 @@ from net.backup.source import Source
 from net.backup.tar_stream import is_tar
 from net.backup.trine_source import TrineFile
 from net.disk import Disk, File, RealDisk
+from net.file_names import FORMAT, JOURNAL
 from net.store import connection, files, schema, seal
 from net.store.encrypted_disk import plain_of, require_readable, vfs_for
 from net.store.encrypted_file import MAGIC as ENCRYPTED
@@ -47,10 +48,10 @@ def kind_of(path: str, disk: Disk) -> Kind:
     """
     if is_directory(path, disk):
         names = set(disk.list_directory(path))
-        # After a takeover etcd's files are still there, and lack all that was written since.
-        if "format" not in names and disk.exists(os.path.join(path, DATABASE)):
+        # A takeover by 0.2.0 left etcd's files there. They lack all that was written since.
+        if FORMAT not in names and disk.exists(os.path.join(path, DATABASE)):
             return Kind.ETCD
-        if files.generations(disk, path) or names & {"format", "journal"}:
+        if files.generations(disk, path) or names & {FORMAT, JOURNAL}:
             return Kind.TRINE
         if is_unpacked_backup(path):
             return Kind.DBCTL

@@ -7,6 +7,7 @@ has seen, with all history marked as compacted, so that every watch is cancelled
 instead of missing changes (kube-apiserver lists again).
 """
 
+import marshal
 import os.path
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -14,11 +15,14 @@ from hashlib import sha256
 
 import attrs
 
-from core.management.database import for_new_cluster
+from core.management.database import IN_USE, for_new_cluster, stored
+from core.management.tables import Setting
+from core.mvcc.loading import Facts
 from net.backup import etcd_snapshot
 from net.backup.dbctl import DbctlBackup
 from net.backup.etcd_source import DATABASE, EtcdFile
 from net.backup.opening import open_source, verified
+from net.backup.protection import advertised_protection
 from net.backup.source import COUNTER_MAX, Source
 from net.disk import Disk, RealDisk
 from net.store import connection, files, meta, schema, seal
@@ -127,9 +131,9 @@ def restore(
             # Release 0.1.1 knows the file alone: by default its members still fit the others.
             if bump != BUMP_REVISION:
                 start = b"%d %d" % (bump, mark_compacted)
-                lineage = _lineage(opened.digest + start, identity.cluster_id)
+                lineage = lineage_notes(opened.digest + start, identity.cluster_id)
                 made = attrs.evolve(made, notes={**made.notes, **lineage})
-            return _bumped(made, bump, mark_compacted)
+            return bumped(made, bump, mark_compacted)
 
         return write_store(opened, disk, directory, facts, seen=seen, vfs=vfs)
 
@@ -144,12 +148,14 @@ def write_store(
     written: Callable[[int], None] = lambda _count: None,
     seen: Callable[[Sequence[ChangeRow]], None] = lambda _rows: None,
     vfs: str | None = None,
+    settings: Sequence[Setting] = (),
 ) -> Meta:
     """Write a source's data as generation 1 of a directory, durably; return its facts.
 
     `facts` is called once the rows are read. Members are left out, and alarms unless `has_alarms`:
     they are those of another cluster. After each chunk `seen` gets its rows, and `written` their
-    number. Raises StoreError, and leaves no file, if a revision above the compact one has no row.
+    number. `settings` are added to the management database. Raises StoreError, and leaves no file,
+    if a revision above the compact one has no row.
     """
     path = files.state_path(directory, 1)
     vfs = vfs_of(disk, vfs)
@@ -169,6 +175,9 @@ def write_store(
                 known = source.facts()
                 database.run_each("INSERT INTO lease VALUES(?,?,?)", known.leases)
                 database.run_each("INSERT INTO auth VALUES(?,?,?)", for_new_cluster(known.auth))
+                if settings:
+                    added = [IN_USE, *map(stored, settings)]
+                    database.run_each("INSERT OR REPLACE INTO auth VALUES(?,?,?)", added)
                 if has_alarms:
                     alarms = [(signed(member), kind) for member, kind in known.alarms]
                     database.run_each("INSERT INTO alarm VALUES(?,?)", alarms)
@@ -182,6 +191,26 @@ def write_store(
     except BaseException:
         files.sweep(disk, path)
         raise
+
+
+class ContentDigest:
+    """A SHA-256 of a source's data that does not depend on the layout of its files."""
+
+    def __init__(self) -> None:
+        self._hash = sha256()
+
+    def add(self, rows: Sequence[ChangeRow]) -> None:
+        """Hash the next rows."""
+        for row in rows:
+            # Version 2 is fixed, and encodes equal values alike; later ones share objects.
+            self._hash.update(marshal.dumps(tuple(row), 2))
+
+    def of(self, facts: Facts, more: bytes = b"") -> bytes:
+        """Return the digest of the rows so far, with their facts and other bytes."""
+        counters = facts.index, facts.term, facts.revision, facts.compact_revision
+        tables = [sorted(map(tuple, each)) for each in (facts.leases, for_new_cluster(facts.auth))]
+        rest = marshal.dumps((counters, facts.change_count, facts.chain_hash, tables, more), 2)
+        return sha256(self._hash.digest() + rest).digest()
 
 
 class _History:
@@ -207,13 +236,15 @@ class _History:
             )
 
 
-def meta_of(source: Source, identity: Identity, founders: bytes) -> Meta:
+def meta_of(source: Source, identity: Identity, founders: bytes, *, digest: bytes = b"") -> Meta:
     """Return the facts of a new store with a source's data, at the same revision.
 
-    `founders` as in `restore`.
+    `founders` as in `restore`. `digest` replaces the source's own in the lineage.
     """
     facts = source.facts()
-    notes = {**source.notes, **_lineage(source.digest, identity.cluster_id)}
+    notes = {**source.notes, **lineage_notes(digest or source.digest, identity.cluster_id)}
+    if not notes.get(meta.PROTECTION_NOTE) and (told := advertised_protection(facts.members)):
+        notes[meta.PROTECTION_NOTE] = told.note
     notes[meta.JOURNAL_NOTE] = meta.JOURNAL_BEGINS
     notes[meta.FOUNDERS_NOTE] = founders
     if meta.STATE_NOTE in notes:
@@ -235,7 +266,7 @@ def meta_of(source: Source, identity: Identity, founders: bytes) -> Meta:
     )
 
 
-def _lineage(digest: bytes, cluster_id: int) -> dict[str, Note]:
+def lineage_notes(digest: bytes, cluster_id: int) -> dict[str, Note]:
     """Return the notes of a new lineage: the same for all members restored from one file."""
     mixed = sha256(digest + cluster_id.to_bytes(8, "big")).digest()
     lineage = int.from_bytes(mixed[:8], "big")
@@ -246,7 +277,8 @@ def _lineage(digest: bytes, cluster_id: int) -> dict[str, Note]:
     }
 
 
-def _bumped(facts: Meta, bump: int, mark_compacted: bool) -> Meta:
+def bumped(facts: Meta, bump: int, mark_compacted: bool) -> Meta:
+    """Return the facts at a higher revision. Raises StoreError if it is too high."""
     revision = facts.revision + bump
     if bump and revision > COUNTER_MAX:
         raise StoreError(

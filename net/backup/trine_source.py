@@ -46,7 +46,7 @@ class TrineFile:
             self._database.close()
             raise
         self.scrubbed = known.scrubbed
-        self.notes: Mapping[str, Note] = known.notes
+        self.notes: Mapping[str, Note] = meta.notes_for_restore(known)
 
     def rows(self) -> Iterator[Sequence[ChangeRow]]:
         """Yield the rows as they are stored, some at a time."""

@@ -3,6 +3,7 @@
 Requests reach the loop through its inbox, without this module. Answers go to the client port.
 """
 
+from core.mvcc.raising import awaits_revision
 from net.etcd.client_port import BLOCKED_LOOK_MS, ClientPort
 from net.etcd.maintenance import Maintenance
 from net.etcd.member_handle import MemberHandle
@@ -32,6 +33,7 @@ class Frontend:
         self._port = port
         self._handle = handle
         services.gate.is_learner = maintenance.is_learner
+        services.gate.awaits_revision = awaits_revision(driver.node.state)
 
     def begin_turn(self, now_ms: int) -> None:
         """Set the time, and continue the logins, streams and probes that waited for it."""
@@ -74,5 +76,6 @@ class Frontend:
         services, node = self._services, self._node
         services.gate.is_learner = self._maintenance.is_learner
         services.gate.misses_leader = node.misses_leader
+        services.gate.awaits_revision = awaits_revision(node.state)
         services.users.credentials = self._auth.credentials if node.state.auth.enabled else None
         self._maintenance.took_turn(io)

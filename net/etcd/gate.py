@@ -9,7 +9,7 @@ from net.pb.rpcs import Rpc
 
 @define
 class Gate:
-    """Four independent reasons to refuse a request before it is parsed."""
+    """Independent reasons to refuse a request before it is parsed."""
 
     is_leaving: bool = False
     """The member shuts down, and opens no endless stream."""
@@ -18,6 +18,8 @@ class Gate:
     is_learner: bool = False
     misses_leader: bool = False
     """No leader is known, so requests with `hasleader` metadata fail at once."""
+    awaits_revision: bool = False
+    """The cluster was restored, and has no revision yet: see `core.mvcc.raising`."""
 
     def refusal_of(self, rpc: Rpc, stream: AnyStream) -> Failure | None:
         """Return the error for a new request; None if it may start."""
@@ -25,6 +27,8 @@ class Gate:
             return STOPPED
         if self.refusal and not rpc.is_diagnostic:
             return self.refusal
+        if self.awaits_revision and not rpc.is_diagnostic:
+            return NO_LEADER
         if self.is_learner and not rpc.on_learner:
             return NOT_FOR_LEARNERS
         return NO_LEADER if self.misses_leader and wants_leader(stream) else None

@@ -48,7 +48,7 @@ class MemberHandle:
 
     def ask_barrier(self, then: Callable[[bool], None], deadline_ms: int) -> None:
         """Make a linearizable read; `then` gets whether it succeeded before the deadline."""
-        if self._services.gate.refusal is not None:
+        if self._services.gate.refusal is not None or self._services.gate.awaits_revision:
             then(False)
             return
         barrier = InternalCall(then)

@@ -25,7 +25,7 @@ from net.event_loop.scrub_pace import GAP_MS_MAX
 from net.faultpoint import faultpoint
 from net.store.batch import AuthRow, Batch, ChangeRow
 from net.store.errors import StoreDamaged, StoreHeld
-from net.store.meta import STATE_NOTE
+from net.store.meta import RAISED_NOTE, STATE_NOTE
 from net.store.store import Store
 
 STAGED_ROWS = 2048
@@ -247,7 +247,10 @@ class StoreBuffer:
             auth_gone=[name for name, row in self._auth.items() if not row],
             scrubbed=scrubbed,
             chain_hash=state.chain_hash.to_bytes(8, "big"),
-            notes={STATE_NOTE: f"{state.state_hash():016x}"},
+            notes={
+                STATE_NOTE: f"{state.state_hash():016x}",
+                **({RAISED_NOTE: state.raised_to} if state.raised_to else {}),
+            },
         )
         self._sealed.append(batch)
         self._changes = []

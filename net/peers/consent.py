@@ -8,9 +8,9 @@ that old copies elect this member; it ends with the next election.
 from attrs import frozen
 
 from net.disk import Disk
+from net.file_names import ACCEPTS_COPIES as ACCEPTS_COPIES, GIVEN_UP
 
-NAME = "given-up"
-ACCEPTS_COPIES = "accepts-copies"
+NAME = GIVEN_UP
 
 
 @frozen

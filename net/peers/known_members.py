@@ -17,10 +17,11 @@ from zlib import crc32
 from core.cluster.incarnations import LastSeen
 from core.cluster.landmarks import LANDMARKS_MAX, Landmark
 from net.disk import Disk, DiskFull, File
+from net.file_names import PEERS
 
 T = TypeVar("T")
 
-NAME = "peers"
+NAME = PEERS
 COPY_BYTES = 8 << 10
 _HEAD = Struct(">IQI")
 _ROW = Struct(">QQQ")

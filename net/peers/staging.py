@@ -152,6 +152,8 @@ class Stager:
     load: Load
     incarnation: int = 0
     """The incarnation of this member's directory, which a received store gets."""
+    protection: str = ""
+    """Likewise the note on its listeners: those of the sender may differ."""
 
     def staging(self, part: Part) -> Steps[Loaded | str]:
         """Load a complete part and make it a durable generation, or return why it is refused.
@@ -185,6 +187,7 @@ class Stager:
                 member_id=self.member_id,
                 vfs=vfs,
                 incarnation=self.incarnation,
+                protection=self.protection,
             )
             return Store.open(disk, directory, generation=generation, vfs=vfs, alone=False)
         except (StoreError, DiskFull):

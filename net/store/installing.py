@@ -15,6 +15,7 @@ def install(
     member_id: int,
     vfs: str | None = None,
     incarnation: int = 0,
+    protection: str = "",
 ) -> Meta:
     """Make a received database the given generation, durably; it is not in use yet.
 
@@ -27,12 +28,12 @@ def install(
     disk.rename(source, path)
     files.sync_parent(disk, path)
     with disk_errors(path):
-        facts = _renamed(path, member_id, incarnation, vfs)
+        facts = _renamed(path, member_id, incarnation, protection, vfs)
     files.make_durable(disk, path)
     return facts
 
 
-def _renamed(path: str, member_id: int, incarnation: int, vfs: str | None) -> Meta:
+def _renamed(path: str, member_id: int, incarnation: int, protection: str, vfs: str | None) -> Meta:
     """Write the new owner's ids into a database."""
     database = connection.writer(path, vfs=vfs)
     try:
@@ -42,6 +43,8 @@ def _renamed(path: str, member_id: int, incarnation: int, vfs: str | None) -> Me
         if incarnation or meta.INCARNATION_NOTE in after.notes:
             whose = {meta.INCARNATION_NOTE: meta.hexadecimal(incarnation), meta.ALONE_NOTE: ""}
             after = meta.annotate(after, whose)
+        if protection or meta.PROTECTION_NOTE in after.notes:
+            after = meta.annotate(after, {meta.PROTECTION_NOTE: protection})
         database.run("BEGIN IMMEDIATE")
         meta.write(database, after, before=before)
         database.run("COMMIT")

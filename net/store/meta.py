@@ -77,6 +77,10 @@ RAISED_NOTE = "raised_to"
 """Name of the note with the revision to which a restore raised the store without a change."""
 FOUNDERS_NOTE = "founders"
 """Name of the note with the members that a directory was restored for, as a pack of commands."""
+PROTECTION_NOTE = "protection"
+"""Name of the note with what this member demands of clients: see `net.backup.protection`."""
+PREDECESSOR_NOTE = "predecessor"
+"""Name of the note with the id of the cluster whose snapshot was restored, in hexadecimal."""
 JOURNAL_BEGINS = "begins behind the applied index"
 """Value of `JOURNAL_NOTE` in a restored directory, until its member has created the journal."""
 
@@ -127,6 +131,11 @@ def rename(facts: Meta, identity: Identity) -> Meta:
 def annotate(facts: Meta, notes: Mapping[str, Note]) -> Meta:
     """Return the facts with these notes added."""
     return attrs.evolve(facts, notes={**facts.notes, **notes})
+
+
+def notes_for_restore(facts: Meta) -> dict[str, Note]:
+    """Return the notes that a snapshot of a store passes on."""
+    return {**facts.notes, PREDECESSOR_NOTE: hexadecimal(facts.cluster_id)}
 
 
 def hexadecimal(number: int) -> str:

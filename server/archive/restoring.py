@@ -21,6 +21,7 @@ from core.mvcc.tail import LeaseEvent
 from net.backup import etcd_buckets, etcd_snapshot
 from net.backup.source import Source
 from net.encryption.keys import KeyMissing
+from net.store.meta import PREDECESSOR_NOTE, hexadecimal
 from server.archive.catalogue import Base
 from server.archive.reader import Archive, Point
 from server.archive.segment import DamagedError, Facts as Beside, Segment, Settings
@@ -146,9 +147,10 @@ def write_snapshot(
     with archive.opened(base, scratch) as copy, closing(archive.disk.create(path)) as file:
         continued = Continued(archive, base, copy, point, advance)
         facts = continued.facts
+        notes = {**copy.notes, PREDECESSOR_NOTE: hexadecimal(base.timeline.cluster_id)}
         try:
             size = etcd_buckets.write(
-                file, facts, continued.rows(), scrubbed=max(facts.compact_revision, 0)
+                file, facts, continued.rows(), scrubbed=max(facts.compact_revision, 0), notes=notes
             )
         except BrokenAuthError as fault:
             raise BackupError(f"the archived users and roles are damaged: {fault}") from fault

@@ -36,9 +36,10 @@ from server.configuration.backups import BackupSettings
 from server.configuration.schedule import CLOCK_SKEW_S_MAX
 from server.destinations.claim import Claim
 from server.destinations.errors import reason_of
+from server.directory import layout
 from server.management.tables import ManagementError, Tables
 
-SCRATCH: Final = "backup.tmp"
+SCRATCH: Final = layout.BACKUP_SCRATCH
 """The directory for copies, in the data directory."""
 LOOK_S: Final = 1.0
 FOLLOWER_LOOKS: Final = 3

@@ -31,7 +31,7 @@ from net.store.files import wal_path
 from server.archive.catalogue import Base
 from server.archive.storage import open_storage
 from server.archive.timeline import Position, parse_timeline
-from server.backups.succession import find_succession, predecessors, read_origin, successions_among
+from server.backups.succession import new_successions, predecessors, read_origin, successions_among
 from server.backups.verifying import content_hash, verify
 from server.configuration.backups import Location, Retention
 from server.configuration.memory import size_text
@@ -137,8 +137,7 @@ def _prune(destination: Destination, order: Order, newest: BackupFile) -> Iterat
     origin = read_origin(os.path.dirname(order.store))
     noted = {each.restored_s for each in successions if each.successor == order.cluster_id}
     if origin is not None and origin.restored_s not in noted:
-        succession = find_succession(destination, stored, origin, order.cluster_id)
-        if succession is not None:
+        for succession in new_successions(destination, stored, origin, order.cluster_id):
             _put_text(destination, "", succession.name, order.scratch)
             successions.append(succession)
     earlier = predecessors(order.cluster_id, successions, stored)

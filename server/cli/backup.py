@@ -11,22 +11,18 @@ import time
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import partial
 from tempfile import TemporaryDirectory
-from typing import Final
 
 import click
 from attrs import evolve
 from rich.console import Console
 
 from net.disk import Disk, RealDisk
-from net.encryption.keys import KeyMissing
-from net.store.errors import StoreError
 from server.archive.catalogue import needless
-from server.archive.reader import NEAR_MS, Archive, Point
+from server.archive.reader import Archive, Point
 from server.archive.storage import Storage, open_storage
 from server.archive.wording import early_end
-from server.backups import verifying
-from server.backups.succession import predecessors, successions_among
 from server.cli.backup_changes import (
     fetched_point,
     stretch_document,
@@ -48,13 +44,13 @@ from server.configuration.backups import read_retention
 from server.configuration.encryption import KEY_FLAGS, encryption
 from server.configuration.memory import size_text
 from server.configuration.parsing import Reader
+from server.configuration.restoring import LATEST as LATEST
 from server.destinations.catalogue import BackupFile, backups_among, expired
 from server.destinations.destination import Destination
 from server.destinations.errors import BackupError, reason_of
 from server.doctor.wording import counted
-from server.output import json_text, progress, say, table, tell
-
-LATEST: Final = "latest"
+from server.output import json_text, say, table, tell
+from server.restore.sources import continuation, fetch_backup, histories_in, named_backups, point_at
 
 
 @click.group()
@@ -99,7 +95,7 @@ def verify(names: Sequence[str], **flags: str | None) -> None:
     disk = disk_of(encryption(read).source)
     with _storage("verify", read) as storage:
         destination = storage.backups
-        for each in _named(destination, names):
+        for each in named_backups(destination, names):
             try:
                 with _scratch() as scratch:
                     _verified_copy(destination, each, scratch, disk)
@@ -132,7 +128,7 @@ def verify(names: Sequence[str], **flags: str | None) -> None:
 def fetch(words: Sequence[str], at: str | None, revision: int | None, **flags: str | None) -> None:
     """Write a backup, or the state at a time or a revision, to the new file PATH, and verify it.
 
-    NAME is a name from the list, or "latest". Restore the file with: trine snapshot restore
+    NAME is a name from the list, or "latest". trine restore takes the file, or fetches by itself.
     """
     if not words or len(words[:-1]) + (at is not None) + (revision is not None) != 1:
         raise click.UsageError("give one of NAME, --at and --revision, and then PATH.")
@@ -149,9 +145,16 @@ def fetch(words: Sequence[str], at: str | None, revision: int | None, **flags: s
         TemporaryDirectory(prefix="trine-fetch-", dir=directory) as scratch,
     ):
         if names:
-            (chosen,) = _named(storage.backups, names)
+            (chosen,) = named_backups(storage.backups, names)
             made = _verified_copy(storage.backups, chosen, scratch, disk)
             what = f"{chosen.name} to {path}, revision {chosen.revision}"
+            more = continuation(Archive(storage, disk), chosen) if names == [LATEST] else None
+            if more is not None and more.last > chosen.revision:
+                tell(
+                    "backup fetch",
+                    f"the archive has newer data, up to revision {more.last} as of "
+                    f"{time_text(more.to_ms)}: fetch it with --at latest.",
+                )
         else:
             archive = Archive(storage, disk, timeline_id=flags["timeline"] or "")
             point = _point(archive, at, revision)
@@ -178,7 +181,7 @@ def prune(dry_run: bool, **flags: str | None) -> None:
     retention, now_s = read_retention(read), int(time.time())
     with _storage("prune", read) as storage:
         destination = storage.backups
-        found, histories = _histories(destination)
+        found, histories = histories_in(destination)
         old = sorted(
             {one for each, earlier in histories.items()
              for one in expired(found, each, retention, now_s, earlier)}
@@ -223,61 +226,13 @@ def _point(archive: Archive, at: str | None, revision: int | None) -> Point:
     except ValueError as fault:
         raise click.BadParameter(f"{fault}.", param_hint="'--at'") from fault
     click.echo(f"Looking for the state at {time_text(time_ms)}")
-    point = archive.revision_at(time_ms)
-    if time_ms - point.time_ms > NEAR_MS:
-        tell(
-            "backup fetch",
-            f"the archive has no times between {time_text(point.time_ms)} and then, as after a "
-            "restart: the file lacks the writes of that span. To include some, give --revision.",
-        )
-    return point
-
-
-def _histories(destination: Destination) -> tuple[list[BackupFile], dict[int, frozenset[int]]]:
-    """Return all backups, and each cluster that no other continues, with its predecessors."""
-    files = destination.files()
-    found, successions = backups_among(files), successions_among(files)
-    histories: dict[int, frozenset[int]] = {}
-    for each in dict.fromkeys(one.cluster_id for one in reversed(found)):
-        if not any(each in earlier for earlier in histories.values()):
-            histories[each] = predecessors(each, successions, found)
-    return found, histories
-
-
-def _named(destination: Destination, names: Sequence[str]) -> list[BackupFile]:
-    """Return the backups of these names; all without names. Raises BackupError."""
-    found, histories = _histories(destination)
-    if not found:
-        raise BackupError("there is no backup; if each member has its own directory, try theirs")
-    is_one_history = len(histories) == 1 and all(
-        each.revision <= found[-1].revision for each in found
-    )
-    if LATEST in names and not is_one_history:
-        raise BackupError(
-            f'"{LATEST}" is ambiguous: the backups are of several clusters, or an older one has a '
-            "higher revision; choose a name from: trine backup list"
-        )
-    by_name = {LATEST: found[-1], **{each.name: each for each in found}}
-    if missing := [name for name in names if name not in by_name]:
-        raise BackupError(f"there is no backup {missing[0]!r}: see trine backup list")
-    return [by_name[name] for name in names] or found
+    return point_at(archive, time_ms, partial(tell, "backup fetch"))
 
 
 def _verified_copy(destination: Destination, chosen: BackupFile, scratch: str, disk: Disk) -> str:
     """Copy a backup into a directory and verify it; return its path. Raises BackupError."""
-    path = os.path.join(scratch, chosen.name)
-    with progress() as advance, open(path, "xb") as file:
-        for piece in destination.read(chosen.name):
-            file.write(piece)
-            advance("reading", file.tell(), chosen.size_bytes)
-        file.flush()
-        os.fsync(file.fileno())
-    try:
-        with Console(stderr=True).status("verifying") as status:
-            verifying.verify(path, chosen.content_hash, scratch, status.update, disk=disk)
-    except (StoreError, KeyMissing) as fault:
-        raise BackupError(str(fault).replace(path, "the file")) from fault
-    return path
+    with Console(stderr=True).status("reading") as status:
+        return fetch_backup(destination, chosen, scratch, disk, status.update)
 
 
 class _NoScratchError(Exception):

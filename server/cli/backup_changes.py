@@ -1,24 +1,21 @@
 """What `trine backup` does with the archive of changes: shows, verifies, and fetches from it."""
 
-import os
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 
 from rich.console import Console
 
-from net.store.errors import StoreError
-from server.archive.catalogue import FOLDER, Base, Stretch
+from server.archive.catalogue import FOLDER, Stretch
 from server.archive.reader import Archive, Point
-from server.archive.restoring import checked_versions, write_snapshot
+from server.archive.restoring import checked_versions
 from server.archive.segment import Segment
 from server.archive.timeline import Position
 from server.archive.wording import time_text
-from server.backups.verifying import hash_after_restore
 from server.configuration.memory import size_text
 from server.destinations.errors import BackupError, reason_of
 from server.output import table, tell
+from server.restore.sources import Reporter, fetch_point
 
 
 def stretches_table(stretches: Sequence[Stretch]) -> str:
@@ -90,28 +87,9 @@ def fetched_point(archive: Archive, point: Point, scratch: str) -> tuple[str, st
 
     Raises BackupError and OSError.
     """
-    path = os.path.join(scratch, "continued.db")
-    failed: set[Base] = set()
     with Console(stderr=True).status("reading a backup") as status:
-
-        def advance(revision: int) -> None:
-            status.update(f"reading changes: revision {revision} of {point.revision}")
-
-        while True:
-            base = next(each for each in archive.bases_for(point) if each not in failed)
-            try:
-                write_snapshot(archive, base, point, scratch, path, advance)
-                hash_after_restore(path, scratch, status.update, archive.disk)
-            except (BackupError, StoreError) as fault:
-                failed.add(base)
-                reason = str(fault).replace(path, "the result")
-                if failed.issuperset(archive.bases_for(point)):
-                    raise BackupError(reason) from fault
-                tell("backup fetch", f"{reason}; trying an older backup.")
-                with suppress(FileNotFoundError):
-                    os.unlink(path)
-            else:
-                return path, base.backup
+        report = Reporter(status.update, partial(tell, "backup fetch"))
+        return fetch_point(archive, point, scratch, report)
 
 
 def _beginning(stretch: Stretch) -> tuple[int, int]:

@@ -20,13 +20,14 @@ from net.store.encrypted_file import BlockDamaged
 from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
 from server.client.k8s_dqlite import readable
+from server.directory import layout
 from server.directory.checking import (
     examine,
     examine_foreign,
 )
 from server.output import json_text, progress, say, tell
 
-LOCK_FILE: Final = "LOCK"
+LOCK_FILE: Final = layout.LOCK
 
 
 @click.command()

@@ -27,7 +27,7 @@ from net.store.encrypted_disk import EncryptedDisk, keyring_of, require_store_ke
 from net.store.errors import StoreError
 from server.cli.keys import given_disk, key_options
 from server.cli.service import installed_service
-from server.directory import encryption as directory
+from server.directory import encryption as directory, layout
 from server.directory.opening import state_faults
 from server.encryption.inventory import DAMAGED, PLAIN, keys_needed
 from server.output import fail, json_text, progress, table
@@ -152,10 +152,10 @@ def decrypt(path: str, to: str | None, wal_dir: str | None) -> None:
         return
     _require_encrypted(path)
     with _told("decrypt"), progress() as advance:
-        lock = disk.lock(os.path.join(path, "LOCK"))
+        lock = disk.lock(os.path.join(path, layout.LOCK))
         try:
             require_store_keys(disk, path)
-            journal = wal_dir or os.path.join(path, "journal")
+            journal = wal_dir or os.path.join(path, layout.JOURNAL)
             directory.decrypt(disk, path, journal, state_faults, partial(advance, "decrypting"))
         finally:
             lock.release()
@@ -164,7 +164,7 @@ def decrypt(path: str, to: str | None, wal_dir: str | None) -> None:
 
 def _require_encrypted(path: str) -> None:
     """Refuse anything but an encrypted data directory of this user."""
-    marker = Path(path, "format")
+    marker = Path(path, layout.FORMAT)
     if not marker.is_file() or marker.read_bytes() != directory.ENCRYPTED_TEXT.encode():
         fail("encryption decrypt", f"{path} is not an encrypted data directory.", 2)
     if (owner := marker.stat().st_uid) != os.geteuid():

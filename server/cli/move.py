@@ -133,7 +133,9 @@ def move(
             raise click.UsageError(f"say how writes are to be stopped: {_FENCES}.")
         successor = None
         if config is not None:
-            target = evolve(target, disk=disk_of(config.encryption.source))
+            target = evolve(
+                target, disk=disk_of(config.encryption.source), journal=config.journal_dir
+            )
             successor = Successor(config, Start.NEXT if is_served else Start.LATER, _OTHER_FLAGS)
         live = LiveMove(reached, source, target, is_at_once=at_once, successor=successor)
         with _ending_as_by_ctrl_c():

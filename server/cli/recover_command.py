@@ -7,16 +7,14 @@ member runs on the directory. The old files are kept.
 from __future__ import annotations
 
 import os
-import sys
 import time
 from collections.abc import Iterator
 from secrets import randbits
-from typing import NoReturn
 
 import click
 from click.core import ParameterSource
 
-from core.model.members import Member, MemberRole
+from core.model.members import Member
 from net.disk import DiskLocked, RealDisk
 from net.encryption.keys import KeyMissing
 from net.journal import JournalDamaged, JournalUnreadable
@@ -27,9 +25,9 @@ from server.cli.snapshots import anew_options
 from server.configuration.data_directories import TRINE, around, owner_of
 from server.configuration.memory import size_text
 from server.configuration.urls import UrlError, advertised
+from server.directory import layout
 from server.directory.disaster_recovery import (
     BACKUP,
-    LOCK,
     Holding,
     Places,
     RebuildError,
@@ -37,11 +35,22 @@ from server.directory.disaster_recovery import (
     holding,
     is_interrupted,
     rebuild,
+    survivor,
 )
 from server.directory.neighbours import bar_etcd
 from server.directory.opening import RefusedToStartError
-from server.directory.raising import NEVER, Raised, Raising, note_of, read_note, write_note
-from server.output import say, tell
+from server.directory.raising import (
+    NEVER,
+    Raised,
+    above_lost_writes,
+    note_of,
+    read_note,
+    write_note,
+)
+from server.directory.records import lock_directory
+from server.directory.settling import settle
+from server.directory.switch import committed
+from server.output import fail, say, tell
 
 
 @click.command()
@@ -76,25 +85,27 @@ def recover(
     Stop all members first. Run this command without --yes on each surviving data directory, and
     choose the one with the highest term, then the highest index: it has the newest data.
 
-    Afterwards add the other members as new ones, with empty data directories. If their flags still
-    say --initial-cluster-state=new, they form a second cluster, without data.
+    Afterwards add the other members as new ones, with empty data directories.
     """
     directory = chosen_directory(data_dir, named)
-    places = Places(directory, wal_dir or os.path.join(directory, "journal"), given_disk())
+    places = Places(directory, wal_dir or os.path.join(directory, layout.JOURNAL), given_disk())
     if not is_interrupted(directory):
         _require_own(directory)
     try:
-        lock = RealDisk().lock(os.path.join(directory, LOCK))
+        lock = lock_directory(RealDisk(), directory)
     except DiskLocked as fault:
-        _fail(f"a member is running on {directory} ({fault.strerror}): stop it first.", 2)
+        fail("recover", f"a member is running on {directory} ({fault.strerror}): stop it first.", 2)
     try:
         _recover(places, peer_urls, bump_revision=bump_revision, mark_compacted=mark_compacted,
                  is_meant=yes)  # fmt: skip
     except (RebuildError, StoreError, RefusedToStartError, JournalDamaged,
             JournalUnreadable, KeyMissing) as fault:  # fmt: skip
-        _fail(f"{fault}.")
+        fail("recover", f"{fault}.")
     except OSError as fault:
-        _fail(f"{fault.filename or directory}: {fault.strerror}; no data is lost: try again.")
+        fail(
+            "recover",
+            f"{fault.filename or directory}: {fault.strerror}; no data is lost: try again.",
+        )
     finally:
         lock.release()
 
@@ -105,33 +116,40 @@ def _require_own(directory: str) -> None:
     if owner == TRINE:
         return
     if owner is not None:
-        _fail(f"{directory} holds data of {owner}, not of Trine.")
+        fail("recover", f"{directory} holds data of {owner}, not of Trine.")
     found = around(directory)
     if found is not None:
-        _fail(f"{directory} is not a data directory; that of {found.owner} is {found.path}.")
+        fail(
+            "recover",
+            f"{directory} is not a data directory; that of {found.owner} is {found.path}.",
+        )
 
 
 def _recover(
     places: Places, peer_urls: str | None, *, bump_revision: int, mark_compacted: bool,
     is_meant: bool,
 ) -> None:  # fmt: skip
-    if is_interrupted(places.data):
+    begun = committed(places.directory)
+    if is_interrupted(places.data) and (begun is None or begun.by is layout.Procedure.RECOVERY):
         if not is_meant:
-            _fail("a recovery of this directory was interrupted: give --yes to finish it.")
+            fail(
+                "recover", "a recovery of this directory was interrupted: give --yes to finish it."
+            )
         click.echo(f"Finished. The old files are in {finish(places)}")
         _tell_if_unbarred(places)
         return
+    settle(places.directory)
     held = holding(places)
     own = _member(held, peer_urls)
     if _is_default("bump_revision") and bump_revision:
-        raising = Raising(earlier=_earlier(places.data), is_alone=True)
-        bump_revision = raising(held.revision) - held.revision
+        raised = above_lost_writes(held.revision, _earlier(places.data), int(1000 * time.time()))
+        bump_revision = raised - held.revision
     for line in told(places, held, own, bump_revision):
         say(line)
     if not is_meant:
         click.echo(f"\nNothing was changed. To continue: trine recover {places.data} --yes")
         return
-    stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    stamp = layout.stamp_of(time.time())
     facts = rebuild(
         places,
         own,
@@ -147,8 +165,7 @@ def _recover(
         f"\nDone: a cluster of one member at revision {facts.revision}. The old files are in "
         f"{os.path.join(places.data, BACKUP + stamp)}: delete them once the new cluster works.\n"
         "Start the member as before. Then add the others as new members, with empty data\n"
-        "directories. If their flags still say --initial-cluster-state=new, they form a second\n"
-        "cluster, without data."
+        "directories."
     )
     _tell_if_unbarred(places)
 
@@ -218,10 +235,4 @@ def _member(held: Holding, peer_urls: str | None) -> Member:
             "the peer URLs of this member are not in its store: give --peer-urls with the value of "
             "its --initial-advertise-peer-urls"
         )
-    # It publishes its name and client URLs itself once it runs.
-    return Member(own.id, own.name, urls, (), MemberRole.VOTER, own.failure_domain)
-
-
-def _fail(sentence: str, code: int = 1) -> NoReturn:
-    tell("recover", sentence)
-    sys.exit(code)
+    return survivor(held, urls)

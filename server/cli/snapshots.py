@@ -6,41 +6,29 @@ that the member sent, syncs and renames; a save that fails leaves nothing behind
 
 from __future__ import annotations
 
-import os
-import sys
-import time
-from collections.abc import Callable, Iterator
-from typing import Literal, NamedTuple, NoReturn, TypeVar
+from collections.abc import Callable
+from typing import Literal, TypeVar
 
 import click
 
-from core.model.members import Member
 from net.backup.snapshot import (
     BUMP_REVISION,
     Status,
-    restore as restore_store,
     status as look,
 )
-from net.disk import Disk
 from net.encryption.keys import KeyMissing
-from net.store.batch import Identity
 from net.store.errors import StoreError
-from server.cli.cautions import above_default_quota, left_behind
 from server.cli.client import access_of, access_options
 from server.cli.keys import given_disk, key_options
 from server.client.calls import CallError, snapshot as receive
 from server.client.k8s_dqlite import readable
 from server.client.snapshots import FORMAT, SnapshotBroken, write_snapshot
-from server.configuration.atomic_files import replace_file
-from server.configuration.data_directories import CERTS, owner_of
+from server.configuration.data_directories import owner_of
 from server.configuration.memory import size_text
 from server.configuration.numbers import whole
-from server.configuration.urls import UrlError, advertised
-from server.directory import identity
-from server.directory.neighbours import bar_etcd
-from server.directory.raising import Raised, Raising, read_note, write_note
-from server.output import json_text, progress, table, tell
-from server.replacement.account import Account
+from server.output import fail, json_text, progress, table, tell
+from server.restore.cautions import left_behind
+from server.restore.new_directory import NewMember as NewMember, restore_member as restore_member
 
 Command = TypeVar("Command", bound=Callable[..., object])
 
@@ -102,11 +90,11 @@ def save(
             parts = receive(access, access.endpoints[0], metadata)
             size = write_snapshot(path, parts, advance, disk)
     except CallError as fault:
-        _fail("save", str(fault))
+        fail("snapshot save", str(fault))
     except SnapshotBroken as fault:
-        _fail("save", f"{access.endpoints[0]}: {fault}")
+        fail("snapshot save", f"{access.endpoints[0]}: {fault}")
     except OSError as fault:
-        _fail("save", f"cannot write {path}: {fault.strerror}.")
+        fail("snapshot save", f"cannot write {path}: {fault.strerror}.")
     click.echo(f"Snapshot saved at {path} ({size_text(size)})")
 
 
@@ -126,9 +114,9 @@ def status(path: str, write_out: str) -> None:
         with readable(path) as source:
             found = look(source, disk=given_disk())
     except (StoreError, KeyMissing) as fault:
-        _fail("status", str(fault))
+        fail("snapshot status", str(fault))
     except OSError as fault:
-        _fail("status", f"cannot read {fault.filename or path}: {fault.strerror}.")
+        fail("snapshot status", f"cannot read {fault.filename or path}: {fault.strerror}.")
     click.echo(_status_text(found, write_out))
 
 
@@ -245,6 +233,8 @@ def restore(
     PATH may be a snapshot of Trine or etcd, the data directory of a stopped etcd, kine's database,
     the storage directory of k8s-dqlite, or a backup of microk8s dbctl.
 
+    To restore a member in place, with its own settings, use trine restore instead.
+
     For a cluster of several members run this once for each, with the same --initial-cluster and
     --initial-cluster-token, and its own --name and --initial-advertise-peer-urls. Then start all
     of them with their usual flags.
@@ -263,144 +253,16 @@ def restore(
         initial_cluster_token,
     )  # fmt: skip
     try:
-        cautions = list(_cautions(path, directory))
+        cautions = list(left_behind(path, given_disk()))
         revision = restore_member(
             path, member, given_disk(),
             bump_revision=bump_revision, mark_compacted=mark_compacted,
             is_hashed=not skip_hash_check, raise_to=raise_to, caution=cautions.append,
         )  # fmt: skip
     except (StoreError, KeyMissing) as fault:
-        _fail("restore", str(fault))
+        fail("snapshot restore", str(fault))
     except OSError as fault:
-        _fail("restore", f"cannot write {fault.filename or directory}: {fault.strerror}.")
+        fail("snapshot restore", f"cannot write {fault.filename or directory}: {fault.strerror}.")
     click.echo(f"Restored {path} to {directory}, revision {revision}")
     for sentence in cautions:
         tell("snapshot restore", sentence)
-
-
-def _cautions(path: str, directory: str) -> Iterator[str]:
-    """Yield what a restore cannot see to by itself."""
-    yield from left_behind(path, given_disk())
-    yield (
-        f"A snapshot has no certificates. If the old data directory has {CERTS}, copy that folder "
-        f"into {directory} before the start: without it the member serves without TLS."
-    )
-
-
-class NewMember(NamedTuple):
-    """The member that a snapshot is restored for, as its flags describe it."""
-
-    name: str
-    data_dir: str
-    wal_dir: str | None
-    initial_cluster: str | None
-    peer_urls: str
-    cluster_token: str
-
-
-def restore_member(
-    path: str,
-    member: NewMember,
-    disk: Disk,
-    *,
-    bump_revision: int | None,
-    mark_compacted: bool,
-    is_hashed: bool = True,
-    raise_to: int | Literal["now"] | None = None,
-    caution: Callable[[str], None] = lambda _sentence: None,
-) -> int:
-    """Create a member's data directory from a snapshot; return its revision.
-
-    Without `bump_revision`, `server.directory.raising` chooses the revision.
-    Raises click.UsageError, StoreError, KeyMissing and OSError.
-    """
-    # Imported here, so that the other commands start without loading the member.
-    from net.event_loop.founding import to_pack
-    from server.backups.succession import record_origin
-    from server.directory.encryption import format_text
-
-    own, members = _new_cluster(member)
-    if member.wal_dir is not None:
-        _prepare_journal(member.wal_dir)
-    raising = None if bump_revision is not None else Raising(
-        earlier=read_note(member.data_dir),
-        is_alone=len(members) == 1,
-        to=None if raise_to == "now" else raise_to,
-        now_ms=time.time_ns() // 1_000_000 if raise_to == "now" else None,
-    )  # fmt: skip
-    sources, account = list[int](), Account()
-
-    def raised(revision: int) -> int:
-        sources.append(revision)
-        return revision + (bump_revision or 0) if raising is None else raising(revision)
-
-    with readable(path) as source:
-        facts = restore_store(
-            source,
-            member.data_dir,
-            identity=own,
-            bump_revision=BUMP_REVISION if bump_revision is None else bump_revision,
-            raised=raised,
-            seen=account.add,
-            mark_compacted=mark_compacted,
-            is_hashed=is_hashed,
-            founders=to_pack(members),
-            disk=disk,
-        )
-    done = Raised(source=sources[-1], revision=facts.revision)
-    if os.path.isfile(path):
-        record_origin(member.data_dir, path, done.source, int(time.time()))
-    unnoted = write_note(member.data_dir, done) if done.revision > done.source else ""
-    advice = "" if raising is None else raising.advice(done)
-    # A directory with this file is not new, so flags about new clusters have no effect.
-    replace_file(member.data_dir, "format", format_text(disk))
-    unbarred = bar_etcd(member.data_dir)
-    for sentence in filter(None, (unnoted, advice, unbarred, above_default_quota(account, facts))):
-        caution(sentence)
-    return facts.revision
-
-
-def _new_cluster(member: NewMember) -> tuple[Identity, list[Member]]:
-    """Return the IDs of a restored member, and all members of its cluster."""
-    founders = _founders(member.name, member.initial_cluster, member.peer_urls)
-    ids = {each: identity.member_id(urls, member.cluster_token) for each, urls in founders.items()}
-    members = sorted(Member(ids[each], each, tuple(urls)) for each, urls in founders.items())
-    return Identity(identity.cluster_id(list(ids.values())), ids[member.name]), members
-
-
-def _prepare_journal(directory: str) -> None:
-    """Create the directory of the journal. Raises StoreError if it is not empty."""
-    os.makedirs(directory, mode=0o700, exist_ok=True)
-    held = sorted(set(os.listdir(directory)) - {"lost+found"})
-    if held:
-        raise StoreError(
-            f"{directory} is not empty ({held[0]}): an old journal would undo the restore; move "
-            "it away"
-        )
-
-
-def _founders(name: str, initial_cluster: str | None, advertise: str) -> dict[str, list[str]]:
-    """Return the peer URLs of every member of the new cluster, by name."""
-    try:
-        own = [advertised(url) for url in advertise.split(",") if url.strip()]
-        if initial_cluster is None:
-            return {name: own}
-        founders: dict[str, list[str]] = {}
-        for pair in initial_cluster.split(","):
-            member, separator, url = pair.strip().partition("=")
-            if not separator:
-                raise click.UsageError(f'--initial-cluster: "{pair}" is no pair; write name=URL.')
-            founders.setdefault(member, []).append(advertised(url))
-    except UrlError as fault:
-        raise click.UsageError(f"{fault}.") from fault
-    if name not in founders:
-        raise click.UsageError(
-            f'--initial-cluster: couldn\'t find local name "{name}" in the initial cluster '
-            f"configuration; add {name}=URL."
-        )
-    return founders
-
-
-def _fail(command: str, sentence: str) -> NoReturn:
-    tell(f"snapshot {command}", sentence)
-    sys.exit(1)

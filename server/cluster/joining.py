@@ -31,7 +31,15 @@ from net.peers.callers import urls_of_callers
 from net.peers.limits import ASK_MS
 from net.transport.listen import ListenError, Role, listen
 from net.transport.tls import ServerTls, TlsConfigError
-from server.cluster.admin_client import Place, ReachError, RefusedError, ask, ask_whole, view_of
+from server.cluster.admin_client import (
+    Place,
+    ReachError,
+    RefusedError,
+    Reply,
+    ask,
+    ask_whole,
+    view_of,
+)
 from server.cluster.peer_port import peer_tls
 from server.configuration.atomic_files import replace_file
 from server.configuration.clustering import Joined, Joining, KnownMember
@@ -236,7 +244,11 @@ def _known_urls(config: Config) -> Iterator[str]:
 
 def _listing(config: Config, url: str) -> tuple[int, tuple[KnownMember, ...]]:
     """Ask a member for its cluster's id and members. Raises ReachError, and as `_members`."""
-    reply = ask_whole(peer_place(config, url), "GET", "/members", timeout_s=ASK_S_MAX)
+    return listing_in(ask_whole(peer_place(config, url), "GET", "/members", timeout_s=ASK_S_MAX))
+
+
+def listing_in(reply: Reply) -> tuple[int, tuple[KnownMember, ...]]:
+    """Read the answer to `GET /members`. Raises KeyError, TypeError, ValueError."""
     members = _members(reply.document)
     return int(reply.headers[CLUSTER_ID_HEADER], 16), members
 

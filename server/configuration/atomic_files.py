@@ -7,21 +7,14 @@ crash a reader finds either the old content or the new.
 from __future__ import annotations
 
 import os
-from typing import Final
 
-_MODE: Final = 0o600
+from net.disk import RealDisk
+from server.directory.records import write_text
 
 
 def replace_file(directory: str, name: str, text: str) -> None:
     """Replace a file of a directory, readable by its owner only. Raises OSError."""
-    path = os.path.join(directory, name)
-    descriptor = os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, _MODE)
-    with open(descriptor, "w", encoding="utf-8") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    os.rename(f"{path}.new", path)
-    sync_directory(directory)
+    write_text(RealDisk(), directory, name, text)
 
 
 def remove_file(directory: str, name: str) -> None:
@@ -34,8 +27,4 @@ def remove_file(directory: str, name: str) -> None:
 
 def sync_directory(directory: str) -> None:
     """Sync a directory: its file names become durable. Raises OSError."""
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    RealDisk().sync_directory(directory)

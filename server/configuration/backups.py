@@ -76,7 +76,9 @@ def backup_settings(read: Reader) -> BackupSettings | None:
         # An empty schedule turns off all of this, whatever a packaged file sets.
         if changes_ms and read.given("backup-schedule") is None:
             read.wrong("backup-changes", "also give --backup-schedule and --backup-dir")
-        elif read.text("backup-dir") and read.given("backup-schedule") is None:
+        elif read.text("backup-dir") and not (
+            read.given("backup-schedule") or read.text("restore")
+        ):
             read.wrong("backup-dir", 'also give --backup-schedule, such as "0 */6 * * *"')
         return None
     # Imported here, so that a member without backups starts sooner.

@@ -32,9 +32,11 @@ from server.configuration.logs import LogSettings, read_log_settings
 from server.configuration.numbers import whole
 from server.configuration.parsing import Reader, value_of
 from server.configuration.quotas import Quotas, quotas
+from server.configuration.restoring import RestoreSetting, restore_setting
 from server.configuration.settings import Notice, Settings, flag_of
 from server.configuration.transport import cipher_notices, client_tls
 from server.configuration.urls import UrlError, is_everywhere, listening
+from server.directory import layout
 
 if TYPE_CHECKING:
     from server.trust.join_token import JoinToken
@@ -45,6 +47,8 @@ REQUEST_BYTES_LEAST: Final = 1
 REQUEST_BYTES_MOST: Final = limits.REQUEST_BYTES_MOST
 TXN_OPS_MOST: Final = 1 << 20
 DAY_MS: Final = 24 * 3_600_000
+_HTTP_URLS: Final = "listen-client-http-urls"
+_PROGRESS: Final = "watch-progress-notify-interval"
 _INT64_MOST: Final = (1 << 63) - 1
 _SENTENCE_CHARACTERS_MAX: Final = 1000
 _NAME: Final = re.compile(r"[^\x00-\x20,=\x7f]+")
@@ -168,6 +172,9 @@ class Config:
     control_socket: str = ""
     """The absolute path of the control socket; empty for its place in the data directory."""
     is_under_kubeadm: bool = False
+    restore: RestoreSetting | None = None
+    forces_new_cluster: bool = False
+    allows_weaker_protection: bool = False
     logging: LogSettings
     notices: tuple[Notice, ...]
 
@@ -187,8 +194,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
     _check_refused(read)
     name = _name(read)
     data_dir = _data_dir(read, name)
-    listen_client = _client_listeners(read)
-    listen_http = _listeners(read, "listen-client-http-urls")
+    listen_client, listen_http = _client_listeners(read), _listeners(read, _HTTP_URLS)
     listen_metrics, metrics_extensive = _metrics(read)
     everywhere = (*listen_client, *listen_http, *listen_metrics)
     _check_distinct(read, everywhere, shared_ports(listen_client).values())
@@ -196,7 +202,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
     config = Config(
         name=name,
         data_dir=data_dir,
-        journal_dir=read.text("wal-dir") or os.path.join(data_dir, "journal"),
+        journal_dir=read.text("wal-dir") or os.path.join(data_dir, layout.JOURNAL),
         listen_client=listen_client,
         listen_http=listen_http,
         listen_metrics=listen_metrics,
@@ -215,9 +221,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         compaction=_compaction(read),
         backups=backup_settings(read),
         verify_interval_ms=read.milliseconds("verify-interval", least=0, most=365 * DAY_MS),
-        watch_progress_ms=read.milliseconds(
-            "watch-progress-notify-interval", least=1, most=30 * DAY_MS
-        ),
+        watch_progress_ms=read.milliseconds(_PROGRESS, least=1, most=30 * DAY_MS),
         slow_request_ms=read.milliseconds("warning-unary-request-duration", least=1, most=DAY_MS),
         slow_apply_ms=read.milliseconds("warning-apply-duration", least=1, most=DAY_MS),
         storage_watch=_storage_watch(read),
@@ -230,6 +234,9 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         access=Access(read.items("cors"), read.items("host-whitelist")),
         control_socket=_control_socket(read),
         is_under_kubeadm=read.truth("under-kubeadm"),
+        restore=restore_setting(read),
+        forces_new_cluster=read.truth("force-new-cluster"),
+        allows_weaker_protection=read.truth("allow-weaker-protection"),
         logging=read_log_settings(read),
         notices=(*_notices(settings, read, listen_client), *peer_notices, *auth_notices(read)),
     )

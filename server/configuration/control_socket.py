@@ -10,10 +10,11 @@ from contextlib import suppress
 from typing import Final
 
 from server.configuration.atomic_files import remove_file, replace_file
+from server.directory import layout
 
-SOCKET: Final = "control.sock"
-POINTER: Final = "control-path"
-UNDER_KUBEADM: Final = "/run/trine/control.sock"
+SOCKET: Final = layout.CONTROL_SOCKET
+POINTER: Final = layout.CONTROL_POINTER
+UNDER_KUBEADM: Final = f"/run/trine/{SOCKET}"
 """kubeadm fails to copy a data directory that has a socket."""
 PATH_MAX: Final = 107
 """The kernel's bound for the name of a socket file."""

@@ -14,16 +14,20 @@ from typing import Final
 
 import attrs
 
+from net.disk import RealDisk
+from server.directory import layout, state
+
 TRINE: Final = "Trine"
-K8S_DQLITE: Final = "k8s-dqlite"
-TOOK_OVER: Final = "took-over"
-"""A file in a directory whose etcd Trine replaced: see `server.directory.takeover`."""
-MOVING: Final = "moving"
+K8S_DQLITE: Final = state.K8S_DQLITE
+TOOK_OVER: Final = layout.TOOK_OVER
+"""A takeover by a release up to 0.2.0 left this file: see `server.directory.takeover`."""
+MOVING: Final = layout.MOVING
 """A file in a directory that data is being moved into: see `server.move.moving_in`."""
-CERTS: Final = "trine-certs"
+CERTS: Final = layout.CERTS
 """A folder in the directory of a member with tokens: see `server.trust.member_files`."""
 _SQLITE: Final = b"SQLite format 3\0"
 _OWN: Final = b"trine data directory"
+_OF_ETCD: Final = (layout.ETCD_SNAPSHOTS, layout.ETCD_LOG)
 _LEVELS_UP: Final = 2
 _LEVELS_DOWN: Final = 3
 """k3s keeps an embedded etcd in server/db/etcd."""
@@ -41,27 +45,29 @@ class Found:
 
 def owner_of(path: str) -> str | None:
     """Return the program that a data directory belongs to; None if it has no mark."""
-    if _begins(os.path.join(path, "format"), _OWN):
+    if _begins(os.path.join(path, layout.FORMAT), _OWN):
         return TRINE
-    if any(os.path.exists(os.path.join(path, "member", name)) for name in ("snap", "wal")):
+    if any(os.path.exists(os.path.join(path, name)) for name in _OF_ETCD):
         return "etcd"
-    if os.path.exists(os.path.join(path, "metadata1")):
+    if os.path.exists(os.path.join(path, state.DQLITE_MARK)):
         return K8S_DQLITE
-    if _begins(os.path.join(path, "state.db"), _SQLITE):
+    if _begins(os.path.join(path, state.KINE_MARK), _SQLITE):
         return "kine"
     return None
 
 
 def is_for_takeover(path: str) -> bool:
-    """Whether a directory has data of etcd that Trine has taken over, or will at its next start."""
-    is_begun = os.path.exists(os.path.join(path, "format"))
+    """Whether the next start takes over etcd's data, or must read it to decide that."""
+    is_begun = os.path.exists(os.path.join(path, layout.FORMAT))
     is_taken = os.path.exists(os.path.join(path, TOOK_OVER))
-    return has_etcd_database(path) and (not is_begun or is_taken)
+    return has_etcd_database(path) and (
+        not is_begun or is_taken or state.was_restored_by_etcdutl(RealDisk(), path)
+    )
 
 
 def has_etcd_database(path: str) -> bool:
     """Whether a directory has etcd's database, taken over or not."""
-    return os.path.exists(os.path.join(path, "member", "snap", "db"))
+    return os.path.exists(os.path.join(path, layout.ETCD_DATABASE))
 
 
 def around(path: str) -> Found | None:
@@ -85,7 +91,7 @@ def around(path: str) -> Found | None:
 
 def _is_part(owner: str, name: str) -> bool:
     """Say whether a program keeps a directory of this name in its data directory."""
-    return name in {"etcd": ("member", "member/snap", "member/wal"), TRINE: ("journal",)}.get(
+    return name in {"etcd": (layout.ETCD_FOLDER, *_OF_ETCD), TRINE: (layout.JOURNAL,)}.get(
         owner, ()
     )
 
@@ -105,7 +111,12 @@ def _below(path: str) -> Iterator[str]:
 def _directories(path: str) -> list[str]:
     try:
         with os.scandir(path) as entries:
-            return sorted(each.path for each in entries if each.is_dir(follow_symlinks=False))
+            return sorted(
+                each.path
+                for each in entries
+                if each.is_dir(follow_symlinks=False)
+                and layout.role_of(each.name) is not layout.Role.SCRATCH
+            )
     except OSError:
         # A directory that this user cannot read is not the one that was meant.
         return []

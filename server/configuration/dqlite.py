@@ -22,9 +22,10 @@ from net.observe.excerpts import excerpt
 from server.configuration.clustering import KnownMember
 from server.configuration.numbers import whole
 from server.configuration.text_file import TextFileError
+from server.directory import layout
 
-INIT, UPDATE, INFO, CLUSTER = "init.yaml", "update.yaml", "info.yaml", "cluster.yaml"
-FAILURE_DOMAIN, TUNING, JOIN = "failure-domain", "tuning.yaml", "join"
+INIT, UPDATE, INFO, CLUSTER = "init.yaml", "update.yaml", layout.DQLITE_INFO, layout.DQLITE_CLUSTER
+FAILURE_DOMAIN, TUNING, JOIN = "failure-domain", "tuning.yaml", layout.JOIN
 CERTIFICATE, KEY = "cluster.crt", "cluster.key"
 EXPECTED_AT_INIT: Final = frozenset({CERTIFICATE, KEY, INIT, FAILURE_DOMAIN, TUNING, JOIN})
 """Files allowed beside init.yaml; anything else is data that a first start would damage."""

@@ -385,6 +385,35 @@ _BACKUPS: Final = Section(
     ),
 )
 
+_RESTORING: Final = Section(
+    "Restoring",
+    (
+        Flag(
+            "restore",
+            "text",
+            "",
+            "Restore before the start: latest, a backup's name, a file, or a time such as "
+            "2026-12-26T14:03:00Z. Each value takes effect once; append #2 to repeat one.",
+            is_native=True,
+        ),
+        Flag(
+            "force-new-cluster",
+            "bool",
+            "false",
+            "Make a new cluster of this member alone, as trine recover does. It takes effect once "
+            "for a data directory.",
+        ),
+        Flag(
+            "allow-weaker-protection",
+            "bool",
+            "false",
+            "Serve data without the TLS or client certificates that it was served with before. "
+            "One start with this flag is enough.",
+            is_native=True,
+        ),
+    ),
+)
+
 _SECURITY: Final = Section(
     "Security",
     (
@@ -721,4 +750,13 @@ _OBSERVATION: Final = Section(
     ),
 )
 
-SECTIONS: Final = (_MEMBER, _LIMITS, _HISTORY, _BACKUPS, _SECURITY, _CLUSTER, _OBSERVATION)
+SECTIONS: Final = (
+    _MEMBER,
+    _LIMITS,
+    _HISTORY,
+    _BACKUPS,
+    _RESTORING,
+    _SECURITY,
+    _CLUSTER,
+    _OBSERVATION,
+)

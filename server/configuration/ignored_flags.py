@@ -178,10 +178,6 @@ _OTHER_CLUSTER: Final = (
 )
 
 REFUSED: Final = {
-    "force-new-cluster": (
-        "the flag could stay in a manifest and take effect again at a later start; use trine "
-        "recover, which creates a new cluster of one member from its data directory"
-    ),
     "discovery": _OTHER_CLUSTER,
     "discovery-token": _OTHER_CLUSTER,
     "discovery-endpoints": _OTHER_CLUSTER,
@@ -209,9 +205,5 @@ INERT_SECTIONS: Final = (
 
 REFUSED_SECTION: Final = Section(
     "etcd's flags that are refused unless they have their default",
-    tuple(
-        Flag(name, "bool" if name == "force-new-cluster" else "text",
-             "false" if name == "force-new-cluster" else "", "", inert=reason)
-        for name, reason in REFUSED.items()
-    ),
-)  # fmt: skip
+    tuple(Flag(name, "text", "", "", inert=reason) for name, reason in REFUSED.items()),
+)

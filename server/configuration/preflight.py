@@ -15,12 +15,11 @@ from typing import Final
 
 import attrs
 
-from net.disk import OTHERS
+from net.disk import OTHERS, RealDisk
 from net.transport.tls import TlsOptions
 from server.configuration.authorities import authority_notices
 from server.configuration.config import QUOTA_DEFAULT_BYTES, Config, ConfigError
 from server.configuration.data_directories import (
-    MOVING,
     TRINE,
     around,
     is_for_takeover,
@@ -36,18 +35,14 @@ from server.configuration.memory import (
     size_text,
 )
 from server.configuration.settings import Notice
+from server.directory import layout
+from server.directory.state import ETCD, TRACES, State, inspect
 
 # A smaller quota is useless: the first kube-apiserver would fill it.
 QUOTA_LEAST_BYTES: Final = 16 << 20
 _UNEXPANDED: Final = re.compile(r"""^~|\$[A-Za-z_{(]|^(['"]).*\1$""")
 """Manifests, units and --env-files do not expand these: a directory of that name would be made."""
 _TAKE_DATA: Final = "take its data to another directory with trine snapshot restore or trine move"
-_FOREIGN: Final = (
-    (os.path.join("member", "snap"), "etcd"),
-    (os.path.join("member", "wal"), "etcd"),
-    ("metadata1", "k8s-dqlite"),
-    (os.path.join("db", "state.db"), "kine"),
-)
 
 
 def preflight(config: Config) -> Config:
@@ -74,7 +69,7 @@ def address_of(host: str) -> str:
 
 def is_begun(data_dir: str) -> bool:
     """Whether a member was started in a data directory before: then its cluster is known."""
-    return os.path.exists(os.path.join(data_dir, "format"))
+    return inspect(RealDisk(), data_dir).has_data
 
 
 def settle_quota(
@@ -178,23 +173,20 @@ def _tls_files(prefix: str, tls: TlsOptions) -> Iterator[str]:
 
 
 def _directories(config: Config) -> Iterator[str]:
-    owner = _stranger(config.data_dir)
-    if os.path.exists(os.path.join(config.data_dir, "recovering", "ready")):
-        yield (
-            f"--data-dir={config.data_dir}: a recovery of it was interrupted; to finish it run: "
-            f"trine recover {config.data_dir} --yes."
-        )
-    elif os.path.exists(os.path.join(config.data_dir, MOVING)) and not is_begun(config.data_dir):
-        yield (
-            f"--data-dir={config.data_dir}: data is being moved into it, or was until that broke "
-            "off. Let trine move end, or take the move back with: trine move --abort."
-        )
+    state = inspect(RealDisk(), config.data_dir)
+    owner = _stranger(config.data_dir, state)
+    if config.restore is not None and (
+        owner == ETCD or state.unfinished is layout.Procedure.RESTORE
+    ):
+        pass  # The restore replaces that.
+    elif state.unfinished is not None:
+        yield f"--data-dir={config.data_dir}: {state.remedy(config.data_dir)}."
     elif owner == "etcd" and owner_of(config.data_dir) == TRINE:
         yield (
             f"--data-dir={config.data_dir}: etcd was started in this directory, and has a store of "
             "its own there. Trine's data is whole. To go on with it, move "
-            f"{os.path.join(config.data_dir, 'member')} away; what clients wrote to etcd is only "
-            "in that folder."
+            f"{os.path.join(config.data_dir, layout.ETCD_FOLDER)} away; what clients wrote to "
+            "etcd is only in that folder. To restore a backup instead, run trine restore."
         )
     elif owner is not None and owner_of(config.data_dir) == TRINE:
         yield (
@@ -248,18 +240,15 @@ def _open_to_others(config: Config) -> Iterator[Notice]:
             )
 
 
-def _stranger(data_dir: str) -> str | None:
+def _stranger(data_dir: str, state: State) -> str | None:
     """Return which other program a data directory belongs to; None for none."""
     if is_for_takeover(data_dir):
         return None
-    for trace, owner in _FOREIGN:
-        if os.path.exists(os.path.join(data_dir, trace)):
-            return owner
-    return None if is_begun(data_dir) else owner_of(data_dir)
+    return state.stranger or (None if state.has_data else owner_of(data_dir))
 
 
 def _traces(owner: str) -> str:
-    return " and ".join(trace for trace, each in _FOREIGN if each == owner)
+    return " and ".join(trace for trace, each in TRACES if each == owner)
 
 
 def _nearest_existing(path: str) -> str:

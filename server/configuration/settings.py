@@ -71,9 +71,9 @@ def gather(
     skipped: list[str] = []
     settings = read_config_file(text, file.text, ALL_FLAGS, skipped=skipped)
     beside = {**from_environment, **arguments}
-    if "join" in beside:
-        # A member that ignored its token would found a cluster of its own.
-        settings = {**settings, "join": beside.pop("join")}
+    # These are given for one start. A member that ignored its token would found its own cluster.
+    once = [name for name in ("join", "restore", "allow-weaker-protection") if name in beside]
+    settings = {**settings, **{name: beside.pop(name) for name in once}}
     ignored = sorted(beside.items())
     notices = tuple(
         Notice(

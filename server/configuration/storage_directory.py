@@ -27,13 +27,13 @@ from net.transport.tls import TlsOptions
 from server.configuration import dqlite
 from server.configuration.clustering import Joining, PeerMember, is_local
 from server.configuration.config import Config, ConfigError
-from server.configuration.control_socket import SOCKET
 from server.configuration.dqlite import DqliteFileError, Init, NodeInfo
 from server.configuration.parsing import Reader
 from server.configuration.preflight import is_begun
 from server.configuration.settings import Notice, Settings
 from server.configuration.text_file import TextFileError, read_text
 from server.configuration.urls import is_everywhere, listening
+from server.directory import layout
 
 LEARNERS_MAX: Final = 100
 LISTEN_DEFAULT: Final = "tcp://127.0.0.1:12379"
@@ -182,13 +182,13 @@ def _init(data_dir: str) -> Init | None:
     raise DqliteFileError(_existing(dqlite.INFO))
 
 
-_LEFT_BY_A_START: Final = (SOCKET, "LOCK", "format", f"{dqlite.JOIN}.new")
-"""What a first start that was killed before it had any data may have created."""
-
-
 def _check_empty(data_dir: str) -> None:
     for name in sorted(os.listdir(data_dir)):
-        if name not in dqlite.EXPECTED_AT_INIT and name not in _LEFT_BY_A_START:
+        # A first start that was killed before it had any data may have left the others.
+        is_data = layout.role_of(name) in (None, layout.Role.DATA)
+        if name not in dqlite.EXPECTED_AT_INIT and (
+            is_data or name in (dqlite.CLUSTER, layout.JOURNAL)
+        ):
             raise DqliteFileError(_existing(name))
 
 

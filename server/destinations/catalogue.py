@@ -10,12 +10,12 @@ any other name is never deleted.
 
 import re
 from collections.abc import Collection, Iterable, Sequence
-from datetime import UTC, datetime
 from typing import Final
 
 from attrs import frozen
 
 from server.configuration.backups import Retention
+from server.directory.layout import seconds_of as seconds_of, stamp_of as stamp_of
 
 STAMP: Final = r"[0-9]{8}T[0-9]{6}Z"
 UNVERIFIED: Final = ".unverified"
@@ -44,19 +44,6 @@ class BackupFile:
         """The name of its file or object."""
         stamp = stamp_of(self.taken_s)
         return f"trine-{stamp}-{self.cluster_id:x}-r{self.revision}-{self.content_hash}.db"
-
-
-def stamp_of(time_s: int) -> str:
-    """Return a time as it stands in names."""
-    return datetime.fromtimestamp(time_s, UTC).strftime("%Y%m%dT%H%M%SZ")
-
-
-def seconds_of(stamp: str) -> int | None:
-    """Return the time of a `STAMP`; None if there is no such date."""
-    try:
-        return int(datetime.fromisoformat(stamp).timestamp())
-    except ValueError:
-        return None
 
 
 def parse_name(name: str, size_bytes: int = 0) -> BackupFile | None:

@@ -20,10 +20,11 @@ from net.observe.excerpts import excerpt
 from net.store import check as store_check
 from net.store.encrypted_disk import keyring_of, require_store_keys
 from net.store.errors import StoreError
+from server.directory import layout
 from server.directory.opening import state_faults
 from server.output import Advance
 
-JOURNAL_DIRECTORY: Final = "journal"
+JOURNAL_DIRECTORY: Final = layout.JOURNAL
 
 
 @attrs.frozen

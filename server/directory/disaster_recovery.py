@@ -1,15 +1,7 @@
 """Replaces a data directory by that of a new cluster of one member, with the same data.
 
-    DIR/recovering/copy/      store and journal of the member; the whole journal is applied
-    DIR/recovering/new/       the directory of the new cluster, complete and durable
-    DIR/recovering/ready      from here on files are only renamed, in this order:
-    DIR/before-recover-<t>/   the old files, unchanged; a mounted journal gets its own such folder
-    DIR/recovering/moved      all old files are moved
-    DIR/                      the new files, and what people wrote (certificates, failure domain)
-
-Rule: old files are only ever renamed, after everything new is durable; a crash at any time leaves
-either the old directory or a move that the same command finishes. A member does not start on a
-directory whose move is unfinished (`is_interrupted`).
+It applies the journal to a copy of the store, restores that into its stage, and leaves the rest to
+`server.directory.switch`.
 
 The whole journal is applied, committed or not: entries that the lost majority may have acknowledged
 can only be there. The new cluster has a new ID, so members of the old one can never connect to it.
@@ -18,45 +10,44 @@ can only be there. The new cluster has a new ID, so members of the old one can n
 from __future__ import annotations
 
 import errno
-import os
-import shutil
+import os.path
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Final
 
 import attrs
 
 from core.model.members import Member, MemberRole, from_rows, rows
+from core.mvcc.loading import Facts
 from core.node import NodeConfig
+from net.backup.facts import facts_in
 from net.backup.snapshot import restore
-from net.disk import Disk, DiskFull, RealDisk
-from net.journal.scan import survey
+from net.disk import Disk, DiskFull, RealDisk, is_folder
+from net.journal.recovery import DECRYPTING
+from net.journal.scan import SUFFIX, survey
 from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT
 from net.store import meta
-from net.store.batch import Batch, Identity, Meta, unsigned
-from net.store.encrypted_disk import store_disk, vfs_of
+from net.store.batch import Batch, Identity, Meta
+from net.store.encrypted_disk import plain_of, store_disk, vfs_of
+from net.store.errors import disk_errors
+from net.store.files import is_of_a_generation, state_path
 from net.store.sql import open_newest
 from net.store.store import Store
-from server.backups.succession import record_predecessor
-from server.configuration import dqlite
-from server.configuration.atomic_files import replace_file, sync_directory
-from server.configuration.data_directories import CERTS
-from server.configuration.dqlite import NodeInfo, address_of
-from server.destinations.catalogue import seconds_of
+from server.directory import layout, switch
 from server.directory.encryption import format_text
+from server.directory.layout import Procedure
 from server.directory.neighbours import bar_etcd
 from server.directory.opening import Directory, open_member
-from server.http.control import SOCKET
+from server.directory.origin import Origin, write_origin
+from server.directory.records import copy_file, names_in, remove, write_text
+from server.directory.restoring import Founders, stage_dqlite_files
+from server.directory.settling import settle
+from server.directory.state import Condition, inspect
 
-WORK: Final = "recovering"
-BACKUP: Final = "before-recover-"
-LOCK: Final = "LOCK"
-_KEPT: Final = frozenset({LOCK, WORK, dqlite.CERTIFICATE, dqlite.KEY, dqlite.FAILURE_DOMAIN,
-                          dqlite.TUNING, CERTS})  # fmt: skip
-"""Files that are not moved: those that people wrote, and those that are open."""
-_NOT_COPIED: Final = frozenset({LOCK, WORK, SOCKET, "reserve"})
-_CANNOT_MOVE: Final = frozenset({errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EPERM, errno.EROFS})
-"""Why a directory cannot be renamed: it is a mount point, or its parent is not this user's."""
+WORK: Final = Procedure.RECOVERY.stage
+BACKUP: Final = Procedure.RECOVERY.aside
+LOCK: Final = layout.LOCK
 _CONFIG: Final = NodeConfig(
     member_id=0,
     origin=0,
@@ -105,32 +96,38 @@ class Places:
         """Return a path in the working directory."""
         return os.path.join(self.data, WORK, *names)
 
+    @property
+    def directory(self) -> Directory:
+        """The same, as the switch takes it."""
+        return Directory(self.disk, self.data, self.journal, vfs_of(self.disk))
+
 
 def is_interrupted(data_dir: str) -> bool:
-    """Whether a move is unfinished: the directory is neither the old nor the new one."""
-    return os.path.exists(os.path.join(data_dir, WORK, "ready"))
+    """Whether a switch is unfinished: the directory is neither the old nor the new one."""
+    return inspect(RealDisk(), data_dir).condition is Condition.SWITCHING
+
+
+def stored_in(disk: Disk, data: str) -> tuple[Meta, Facts]:
+    """Read a real directory's store, but no rows. Raises StoreError, KeyMissing, OSError."""
+    database = open_newest(data, disk=store_disk(disk, data))
+    with disk_errors(database.path), closing(database):
+        return meta.read(database), facts_in(database)
 
 
 def holding(places: Places) -> Holding:
     """Read a directory. Raises RebuildError, StoreError, JournalDamaged, JournalUnreadable."""
-    if not os.path.isdir(places.journal):
+    disk = plain_of(places.disk)
+    if not is_folder(disk, places.journal):
         raise RebuildError(
             f"{places.journal} is missing: it has the newest changes; if the member runs with "
             "--wal-dir, give the same here"
         )
-    disk = RealDisk()
-    database = open_newest(places.data, disk=store_disk(places.disk, places.data))
-    try:
-        facts = meta.read(database)
-        table = [(unsigned(int(str(number))), data) for number, data in
-                 database.run("SELECT id, body FROM member")]  # fmt: skip
-    finally:
-        database.close()
+    facts, tables = stored_in(places.disk, places.data)
     found = survey(disk, places.journal)
     if found.damage is not None:
         raise found.damage
     log = found.log
-    members, _ = from_rows((number, data) for number, data in table if isinstance(data, bytes))
+    members, _ = from_rows(tables.members)
     return Holding(
         facts.cluster_id,
         facts.member_id,
@@ -139,150 +136,89 @@ def holding(places: Places) -> Holding:
         facts.index,
         max(log.last_index, facts.index),
         log.term_at(log.last_index) if log.last_index else facts.term,
-        sum(os.path.getsize(path) for path in _files(places)),
+        sum(disk.size_bytes(path) for path, _ in _files(places.directory)),
     )
 
 
+def survivor(held: Holding, peer_urls: tuple[str, ...]) -> Member:
+    """Return the member of the new cluster. It publishes name and client URLs once it runs."""
+    own = held.own or Member(held.member_id, "", ())
+    return Member(own.id, own.name, peer_urls, (), MemberRole.VOTER, own.failure_domain)
+
+
 def rebuild(
-    places: Places,
+    places: Places | Directory,
     own: Member,
     *,
     cluster_id: int,
     bump_revision: int,
     mark_compacted: bool,
     stamp: str,
+    done_at_start: str = "",
 ) -> Meta:
     """Replace the directory by that of the new cluster, and keep the old files; return its facts.
 
-    `own` is the member of the new cluster, with its ID, name and URLs. Raises OSError, StoreError,
-    RefusedToStartError, and the errors of an unreadable journal; then nothing has changed.
+    `own` is the member of the new cluster, with its ID, name and URLs. `done_at_start` is the new
+    content of that file, if any. Raises OSError, StoreError, RefusedToStartError, and the errors of
+    an unreadable journal; then no data is lost.
     """
-    shutil.rmtree(places.work(), ignore_errors=True)
-    os.makedirs(places.work())
-    _copy(places)
-    snapshot = places.work("snapshot.db")
-    old_id = _apply_all(places.disk, places.work("copy"), snapshot)
-    new = places.work("new")
-    facts = restore(
-        snapshot,
-        new,
-        identity=Identity(cluster_id, own.id),
-        bump_revision=bump_revision,
-        mark_compacted=mark_compacted,
-        disk=places.disk,
-    )
-    _begin_membership(places.disk, new, facts, own)
-    _write_files(places, new, own)
-    record_predecessor(new, old_id, facts.revision, seconds_of(stamp) or 0)
-    shutil.rmtree(places.work("copy"))
-    os.unlink(snapshot)
-    sync_directory(new)
-    replace_file(places.work(), "ready", stamp)
-    finish(places)
+    where = places.directory if isinstance(places, Places) else places
+    disk = plain_of(where.disk)
+    with switch.staging(where, Procedure.RECOVERY) as stage:
+        snapshot, new = replayed(where, stage), f"{stage}/store"
+        facts = restore(
+            snapshot, new, identity=Identity(cluster_id, own.id), bump_revision=bump_revision,
+            mark_compacted=mark_compacted, disk=where.disk, vfs=where.vfs,
+        )  # fmt: skip
+        remove(disk, snapshot)
+        _begin_membership(where, new, facts, own)
+        disk.rename(state_path(new, 1), state_path(stage, 1))
+        remove(disk, new)
+        old_id = meta.noted_id(facts, meta.PREDECESSOR_NOTE)
+        origin = Origin(
+            restored_s=layout.seconds_of(stamp) or 0, revision=facts.revision, predecessor=old_id
+        )
+        write_origin(disk, stage, origin)
+        stage_dqlite_files(where, stage, Founders(own, [own]))
+        if done_at_start:
+            write_text(disk, stage, layout.DONE_AT_START, done_at_start)
+        write_text(disk, stage, layout.FORMAT, format_text(where.disk))
+        switch.switch_to(where, Procedure.RECOVERY, stamp)
+    bar_etcd(where.data, disk=disk)
     return facts
 
 
 def finish(places: Places) -> str:
-    """Finish a move; return the path of the old files."""
-    with open(places.work("ready"), encoding="ascii") as file:
-        aside = BACKUP + file.read().strip()
-    backup = os.path.join(places.data, aside)
-    if not os.path.exists(places.work("moved")):
-        os.makedirs(backup, exist_ok=True)
-        for name in os.listdir(places.data):
-            if name not in _KEPT and not name.startswith(BACKUP):
-                _move_aside(os.path.join(places.data, name), os.path.join(backup, name), aside)
-        if _is_apart(places) and os.path.isdir(places.journal):
-            _move_journal(places.journal, aside)
-        sync_directory(backup)
-        sync_directory(places.data)
-        replace_file(places.work(), "moved", "")
-    for name in os.listdir(places.work("new")):
-        os.rename(places.work("new", name), os.path.join(places.data, name))
-    sync_directory(places.data)
-    os.unlink(places.work("ready"))
-    shutil.rmtree(places.work())
+    """Finish a switch; return the path of the old files. Raises FileNotFoundError without one."""
+    found = settle(places.directory)
+    if found is None:
+        raise FileNotFoundError(errno.ENOENT, "no switch is under way", places.data)
     bar_etcd(places.data)
-    sync_directory(places.data)
-    return backup
+    return os.path.join(places.data, found.aside)
 
 
-def _move_journal(journal: str, aside: str) -> None:
-    """Move a journal outside the data directory aside: rename its directory, or else its files.
+def replayed(where: Directory, scratch: str) -> str:
+    """Save a snapshot of a stopped member into `scratch`; return its path. Raises as `rebuild`.
 
-    A symbolic link is not renamed, or the next journal would be created on another disk.
+    It opens a copy as a single member, which applies its whole journal.
     """
-    journal = os.path.abspath(journal)
-    if os.path.islink(journal) or os.path.exists(os.path.join(journal, aside)):
-        _move_within(journal, aside)
-    else:
-        _move_aside(journal, f"{journal}.{aside}", aside)
-        sync_directory(os.path.dirname(journal))
-
-
-def _move_aside(path: str, target: str, aside: str) -> None:
-    """Rename a file or directory. A directory that cannot move gets its files moved to `aside`."""
-    try:
-        os.rename(path, target)
-    except OSError as error:
-        if error.errno not in _CANNOT_MOVE or not os.path.isdir(path):
-            raise
-        _move_within(path, aside)
-
-
-def _move_within(directory: str, aside: str) -> None:
-    target = os.path.join(directory, aside)
-    names = [e for e in os.listdir(directory) if os.path.isfile(os.path.join(directory, e))]
-    if not names:
-        return
-    os.makedirs(target, exist_ok=True)
-    for name in names:
-        os.rename(os.path.join(directory, name), os.path.join(target, name))
-    sync_directory(target)
-    sync_directory(directory)
-
-
-def _copy(places: Places) -> None:
-    os.makedirs(places.work("copy"))
-    for name in os.listdir(places.data):
-        path = os.path.join(places.data, name)
-        if (
-            name in _NOT_COPIED
-            or name.startswith(BACKUP)
-            or os.path.realpath(path) == (os.path.realpath(places.journal))
-        ):
-            continue
-        if os.path.isfile(path):
-            shutil.copy2(path, places.work("copy", name))
-    # Folders there are not the journal's: lost+found, or old files that were moved aside.
-    os.makedirs(places.work("copy", "journal"))
-    for name in os.listdir(places.journal):
-        if os.path.isfile(path := os.path.join(places.journal, name)):
-            shutil.copy2(path, places.work("copy", "journal", name))
-
-
-def _apply_all(disk: Disk, directory: str, snapshot: str) -> int:
-    """Open a copy as a single member, which applies its whole journal; save a snapshot of it.
-
-    Return the ID of its cluster.
-    """
-    where = Directory(
-        disk, directory, os.path.join(directory, "journal"), vfs_of(disk), reserve_bytes=0
-    )
-    opened = open_member(where, _CONFIG, Metrics(), SILENT, identity=Identity(0, 0))
-    try:
+    disk, copy, snapshot = plain_of(where.disk), f"{scratch}/copy", f"{scratch}/snapshot.db"
+    there = attrs.evolve(where, data=copy, journal=f"{copy}/{layout.JOURNAL}", reserve_bytes=0)
+    disk.make_directory(there.journal)
+    for path, name in _files(where):
+        copy_file(disk, path, f"{copy}/{name}")
+    with closing(open_member(there, _CONFIG, Metrics(), SILENT, identity=Identity(0, 0))) as opened:
         driver = opened.driver
         if not driver.flush_now(driver.node.now_ms):
             raise DiskFull(driver.store.path)
         driver.store.backup(snapshot)
-        return opened.identity.cluster_id
-    finally:
-        opened.close()
+    remove(disk, copy)
+    return snapshot
 
 
-def _begin_membership(disk: Disk, directory: str, facts: Meta, own: Member) -> None:
+def _begin_membership(where: Directory, directory: str, facts: Meta, own: Member) -> None:
     """Write the one member as the member list, as of the restored index."""
-    store = Store.open(disk, directory, generation=1, vfs=vfs_of(disk))
+    store = Store.open(where.disk, directory, generation=1, vfs=where.vfs)
     try:
         store.write(
             Batch(
@@ -298,22 +234,11 @@ def _begin_membership(disk: Disk, directory: str, facts: Meta, own: Member) -> N
         store.close()
 
 
-def _write_files(places: Places, directory: str, own: Member) -> None:
-    replace_file(directory, "format", format_text(places.disk))
-    if os.path.exists(os.path.join(places.data, dqlite.INFO)):
-        node = NodeInfo(own.id, address_of(own.peer_urls), MemberRole.VOTER)
-        replace_file(directory, dqlite.INFO, dqlite.info_text(node))
-        replace_file(directory, dqlite.CLUSTER, dqlite.cluster_text([node]))
-
-
-def _files(places: Places) -> Iterator[str]:
-    for directory in dict.fromkeys((places.data, places.journal)):
-        for name in os.listdir(directory):
-            path = os.path.join(directory, name)
-            if os.path.isfile(path) and name not in _NOT_COPIED:
-                yield path
-
-
-def _is_apart(places: Places) -> bool:
-    inside = os.path.realpath(places.data) + os.sep
-    return not os.path.realpath(places.journal).startswith(inside)
+def _files(where: Directory) -> Iterator[tuple[str, str]]:
+    """Yield the path of each file of store and journal, and its place in a copy."""
+    for name in names_in(where.disk, where.data):
+        if name == layout.FORMAT or is_of_a_generation(name):
+            yield f"{where.data}/{name}", name
+    for name in names_in(where.disk, where.journal):
+        if name.endswith(SUFFIX) or name == DECRYPTING:
+            yield f"{where.journal}/{name}", f"{layout.JOURNAL}/{name}"

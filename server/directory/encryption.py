@@ -23,10 +23,14 @@ from net.store.encrypted_disk import EncryptedDisk, vfs_for
 from net.store.errors import StoreError
 from net.store.store import Store
 from server.configuration.memory import size_text
+from server.directory import layout
+from server.directory.records import write_text
 
 FORMAT: Final = 1
 FORMAT_TEXT: Final = f"trine data directory, format {FORMAT}\n"
 ENCRYPTED_TEXT: Final = f"trine data directory, format {FORMAT}, encrypted\n"
+RESTORED_TEXT: Final = f"trine data directory, format {FORMAT}, restored by 0.3 or later\n"
+"""Until the first start. It keeps earlier releases out, which cannot agree on the revision."""
 _TELL_BYTES: Final = 256 << 20
 
 
@@ -37,7 +41,9 @@ def format_text(disk: Disk) -> str:
 
 def mark_encrypted(disk: Disk, data: str, journal: str) -> None:
     """Begin to encrypt a directory. Raises OSError, and changes nothing, without room for it."""
-    stores = [f"{data}/{name}" for name in disk.list_directory(data) if name.startswith("state-")]
+    stores = [
+        f"{data}/{name}" for name in disk.list_directory(data) if files.is_of_a_generation(name)
+    ]
     numbers = segment_numbers(disk, journal) if disk.exists(journal) else []
     segments = [segment_path(journal, number) for number in numbers]
     for directory, paths in ((data, stores), (journal, segments)):
@@ -49,7 +55,7 @@ def mark_encrypted(disk: Disk, data: str, journal: str) -> None:
                 "free disk space, or start without keys",
                 directory,
             )
-    _write_format(disk, data, ENCRYPTED_TEXT)
+    write_text(disk, data, layout.FORMAT, ENCRYPTED_TEXT)
 
 
 def encrypt_store(
@@ -110,7 +116,7 @@ def decrypt(
         raise StoreError(
             f"{journal} has no journal: if the member runs with --wal-dir, give the same here"
         )
-    _write_format(disk.plain, data, FORMAT_TEXT)
+    write_text(disk.plain, data, layout.FORMAT, FORMAT_TEXT)
 
 
 def _is_restored(disk: EncryptedDisk, data: str) -> bool:
@@ -120,13 +126,3 @@ def _is_restored(disk: EncryptedDisk, data: str) -> bool:
     vfs = vfs_for(disk, files.state_path(data, 1))
     with closing(Store.open(disk, data, generation=1, vfs=vfs)) as store:
         return store.meta.notes.get(meta.JOURNAL_NOTE) == meta.JOURNAL_BEGINS
-
-
-def _write_format(disk: Disk, data: str, text: str) -> None:
-    new = f"{data}/format.new"
-    files.sweep(disk, new)
-    with closing(disk.create(new)) as file:
-        file.write(0, text.encode())
-        file.datasync()
-    disk.rename(new, f"{data}/format")
-    disk.sync_directory(data)

@@ -59,7 +59,7 @@ def identify(
     number = noted or number or successor or bits(64) or 1
     if not noted:
         # The store first, durably: if the journal names an owner, so does the store.
-        _note(store, {meta.INCARNATION_NOTE: meta.hexadecimal(number)})
+        write_notes(store, {meta.INCARNATION_NOTE: meta.hexadecimal(number)})
         store.checkpoint()
     # Releases without incarnations drop the journal's owner and keep the store's notes. A member
     # that was downgraded and upgraded again must not be mistaken for an old copy of itself.
@@ -69,7 +69,7 @@ def identify(
     life = bits(64) or 1
     lives = tuple(kept_lives((*before, life), _remembered(known, before)))
     with suppress(DiskFull):
-        _note(store, {meta.LIVES_NOTE: " ".join(map(meta.hexadecimal, lives))})
+        write_notes(store, {meta.LIVES_NOTE: " ".join(map(meta.hexadecimal, lives))})
     try:
         journal.own(_OWNER.pack(number) + b"".join(map(_LIFE.pack, lives)))
     except DiskFull:
@@ -98,7 +98,7 @@ def began_alone(store: Store, founders: Sequence[Member]) -> bool:
     """Whether this directory creates, or has created, a new cluster of one member."""
     facts = store.meta
     if len(founders) == 1 and not store.members() and not facts.index:
-        _note(store, {meta.ALONE_NOTE: "1"})
+        write_notes(store, {meta.ALONE_NOTE: "1"})
     return bool(store.meta.notes.get(meta.ALONE_NOTE))
 
 
@@ -132,7 +132,8 @@ def _noted_lives(store: Store) -> tuple[int, ...]:
     return tuple(int(life, 16) for life in str(store.meta.notes.get(meta.LIVES_NOTE, "")).split())
 
 
-def _note(store: Store, notes: dict[str, Note]) -> None:
+def write_notes(store: Store, notes: dict[str, Note]) -> None:
+    """Add notes to an open store. Raises DiskFull."""
     facts = store.meta
     store.write(
         Batch(

@@ -4,10 +4,12 @@ Rule: a name that `role_of` does not know is the operator's. Trine never moves o
 """
 
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from enum import Enum, StrEnum, auto
 from typing import Final
 
 from net.file_names import (
+    ACCEPTS_COPIES as ACCEPTS_COPIES,
     ETCD_DATABASE as ETCD_DATABASE,
     ETCD_FOLDER as ETCD_FOLDER,
     ETCD_LOG as ETCD_LOG,
@@ -125,6 +127,7 @@ ROLES: Final[Mapping[str, Role]] = {
     SWITCH: Role.FIXED,
     WAS_DAMAGED: Role.FIXED,
     WAS_REPLACED: Role.FIXED,
+    ACCEPTS_COPIES: Role.SCRATCH,
     BACKUP_SCRATCH: Role.SCRATCH,
     GIVEN_UP: Role.SCRATCH,
     ROOM_TRIAL: Role.SCRATCH,
@@ -149,6 +152,19 @@ def role_of(name: str) -> Role | None:
     if is_unfinished_copy(name) or name.removesuffix(UNFINISHED) in _REWRITTEN:
         return Role.SCRATCH
     return Role.FIXED if is_old_data(name) else None
+
+
+def stamp_of(time_s: float) -> str:
+    """Return a time as it stands in names."""
+    return datetime.fromtimestamp(time_s, UTC).strftime("%Y%m%dT%H%M%SZ")
+
+
+def seconds_of(stamp: str) -> int | None:
+    """Return the time of a stamp; None if there is no such date."""
+    try:
+        return int(datetime.fromisoformat(stamp).timestamp())
+    except ValueError:
+        return None
 
 
 def is_old_data(name: str) -> bool:

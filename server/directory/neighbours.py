@@ -4,8 +4,8 @@
 
 With `--under-kubeadm` also:
 
-    proxy             beside the `member/` of a takeover: etcd refuses a directory that has both
-                      names, and so does not serve the data of before the takeover
+    proxy             if `member` is a folder, such as a mount point: etcd refuses a directory that
+                      has both names
     00-no-rollback    a link to a file that anyone can read, and not even root can write
 
 After a failed upgrade kubeadm writes its copy of the directory over the files. It took that copy
@@ -16,23 +16,29 @@ write: the link lets it take its copy, and ends the rollback before it reaches a
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
+from net.disk import Disk, RealDisk
 from net.observe.telemetry import SILENT, Logger
+from server.directory import layout
+from server.directory.records import give_to_owner
 
-BAR: Final = "member"
-SECOND_BAR: Final = "proxy"
-NO_ROLLBACK: Final = "00-no-rollback"
+BAR: Final = layout.ETCD_FOLDER
+SECOND_BAR: Final = layout.ETCD_PROXY
+NO_ROLLBACK: Final = layout.NO_ROLLBACK
 _UNWRITABLE: Final = "/proc/sys/kernel/ostype"
 
 
-def bar_etcd(data_dir: str, log: Logger = SILENT) -> str:
-    """Create the file, unless it is there, or the folder of an etcd that was taken over.
+def bar_etcd(data_dir: str, log: Logger = SILENT, *, disk: Disk | None = None) -> str:
+    """Create the file, unless it is there, or a folder of that name.
 
     Return "", or for a command without a log the sentence that says why it failed.
     """
     path = os.path.join(data_dir, BAR)
-    why = _keep(path, _create, "etcd from starting in this directory", log)
+    why = _keep(
+        path, partial(_create, disk or RealDisk()), "etcd from starting in this directory", log
+    )
     return why and (
         f"cannot create {path}: {why}. Without that file an etcd that is started there by mistake "
         "serves an empty store. The member tries again at each start."
@@ -42,7 +48,8 @@ def bar_etcd(data_dir: str, log: Logger = SILENT) -> str:
 def guard_against_kubeadm(data_dir: str, log: Logger) -> None:
     """Keep kubeadm from overwriting the data, and from starting etcd on the data of before."""
     if os.path.isdir(os.path.join(data_dir, BAR)):
-        _keep(os.path.join(data_dir, SECOND_BAR), _create, "etcd from serving its old data", log)
+        create = partial(_create, RealDisk())
+        _keep(os.path.join(data_dir, SECOND_BAR), create, "etcd from starting", log)
     _keep(os.path.join(data_dir, NO_ROLLBACK), _link, "kubeadm from overwriting the data", log)
 
 
@@ -52,13 +59,14 @@ def _keep(path: str, make: Callable[[str], None], what: str, log: Logger) -> str
         make(path)
     except OSError as fault:
         log.warn(f"cannot create the file that keeps {what}", path=path, error=fault.strerror or "")
-        return fault.strerror or str(fault)
+        return os.strerror(fault.errno) if fault.errno else str(fault)
     return ""
 
 
-def _create(path: str) -> None:
-    if not os.path.lexists(path):
-        os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
+def _create(disk: Disk, path: str) -> None:
+    if not disk.exists(path):
+        disk.create(path).close()
+        give_to_owner(disk, os.path.dirname(path), path)
 
 
 def _link(path: str) -> None:

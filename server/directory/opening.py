@@ -13,7 +13,7 @@ INV-LOG-COVERS-STATE: the journal holds every pack after the store's applied ind
 import gc
 import re
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 
 from attrs import evolve, field, frozen
@@ -25,6 +25,7 @@ from core.mvcc.loading import BrokenStateError, load, loading
 from core.mvcc.state import State
 from core.node import Node, NodeConfig
 from net.backup.facts import facts_in, facts_of as facts_of
+from net.backup.protection import noted_protection
 from net.disk import Disk, DiskFull, Lock
 from net.encryption.keys import Keyring
 from net.event_loop.disk_space import DiskHooks
@@ -41,7 +42,7 @@ from net.peers.known_members import KnownMembers
 from net.raft import replicator as raft
 from net.raft.alone import engine_alone
 from net.raft.engine import Make
-from net.store.batch import Batch, ChangeRow, Identity, Meta
+from net.store.batch import ChangeRow, Identity, Meta
 from net.store.chunking import PIECE_ROWS, joined
 from net.store.column_types import ERRORS_OF_WRONG_TYPES, SMALL_TABLES
 from net.store.connection import Database
@@ -59,6 +60,7 @@ from net.store.meta import (
     JOURNAL_BEGINS,
     JOURNAL_NOTE,
     LINEAGE_NOTE,
+    PROTECTION_NOTE,
     STATE_NOTE,
     noted_id,
     read as read_meta,
@@ -66,17 +68,28 @@ from net.store.meta import (
 from net.store.scan import scan
 from net.store.store import Store
 from server.configuration.settings import flag_of
+from server.directory import layout
 from server.directory.disk_reports import DiskReports
 from server.directory.encryption import (
     ENCRYPTED_TEXT,
     FORMAT as FORMAT,
     FORMAT_TEXT as FORMAT_TEXT,
+    RESTORED_TEXT,
     encrypt_store,
+    format_text,
     mark_encrypted,
 )
 from server.directory.heap_pages import fetched_ahead
 from server.directory.identity import cluster_id
-from server.directory.incarnation import began_alone, configured_for, founding_index, identify
+from server.directory.incarnation import (
+    began_alone,
+    configured_for,
+    founding_index,
+    identify,
+    write_notes,
+)
+from server.directory.protection import Offer
+from server.directory.records import lock_directory, read_text, write_text
 from server.directory.refusals import (
     DamagedDirectoryError,
     RefusedToStartError as RefusedToStartError,
@@ -85,8 +98,8 @@ from server.directory.refusals import (
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
 """Creates the engine of a member from its ID and the content of its journal."""
 
-REJOINING = "rejoining"
-TRIAL = "room.new"
+REJOINING = layout.Procedure.REJOIN.stage
+TRIAL = layout.ROOM_TRIAL
 """Name of the file that is written and deleted to check whether a full disk has space again."""
 _OTHER_FORMAT = re.compile(rf"trine[a-z ,]* (?!{FORMAT}\b)\d|{FORMAT_TEXT.strip()}, [ -~]+\n")
 """What another build may write into the file `format`: another number, or other words behind it."""
@@ -160,6 +173,7 @@ def open_member(
     bits: Callable[[int], int] | None = None,
     successor: int = 0,
     clock_us: Callable[[], int] = int,
+    offer: Offer | None = None,
 ) -> Opened:
     """Open, verify, replay. Raises RefusedToStartError, and the errors of disk, journal and store.
 
@@ -168,7 +182,7 @@ def open_member(
     directory and the number of this start (`core.cluster.incarnations`); without it neither is
     written. `successor`: the incarnation of a new directory, if the log has named it already.
     Without an `engine` the member is alone, and its whole journal is applied. `clock_us` is read
-    only for histograms.
+    only for histograms. `offer` is the protection of the member's listeners.
 
     If the disk is full, the reserve is released and everything is tried once more. Garbage
     collection is off meanwhile, and excludes the loaded data afterwards: that has no cycles, and a
@@ -187,6 +201,7 @@ def open_member(
             bits=bits,
             successor=successor,
             clock_us=clock_us,
+            offer=offer,
         )
 
     gc.disable()
@@ -219,11 +234,12 @@ def _open_member(
     bits: Callable[[int], int] | None,
     successor: int,
     clock_us: Callable[[], int],
+    offer: Offer | None,
 ) -> Opened:
     disk = plain_of(where.disk)
     with ExitStack() as undo:
         disk.make_directory(where.data)
-        lock = disk.lock(f"{where.data}/LOCK")
+        lock = lock_directory(disk, where.data)
         undo.callback(lock.release)
         _check_format(where)
         _sweep_snapshots(disk, where.data)
@@ -233,6 +249,7 @@ def _open_member(
             log.warn("removed an unfinished, unacknowledged write", torn_bytes=found.torn_bytes)
         store = _open_store(where, found, identity, log)
         undo.callback(store.close)
+        _keep_protection(store, offer)
         incarnation = known = None
         if bits is not None:
             known = KnownMembers(disk, where.data)
@@ -263,6 +280,19 @@ def _open_member(
         undo.pop_all()
     identity = Identity(store.meta.cluster_id, store.meta.member_id)
     return Opened(driver, identity, lock, reserve, greeter, log_recovered)
+
+
+def _keep_protection(store: Store, offer: Offer | None) -> None:
+    """Note how the member protects its data. Raises RefusedToStartError if that is too little."""
+    if offer is None:
+        return
+    had = noted_protection(store.meta.notes)
+    if refusal := offer.refusal(had):
+        raise RefusedToStartError(refusal)
+    if store.meta.notes.get(PROTECTION_NOTE) != (note := offer.kept(had).note):
+        with suppress(DiskFull):  # A member starts on a full disk; its next start notes it.
+            write_notes(store, {PROTECTION_NOTE: note})
+            store.checkpoint()
 
 
 def _catch_up(driver: Driver, journal: Journal, log: Logger) -> Callable[[], None] | None:
@@ -339,7 +369,7 @@ def engine_without_peers(
 
 
 def _reserve(where: Directory) -> Reserve:
-    path = f"{where.home or where.data}/reserve"
+    path = f"{where.home or where.data}/{layout.RESERVE}"
     return Reserve(plain_of(where.disk), path, size_bytes=where.reserve_bytes)
 
 
@@ -371,11 +401,12 @@ def _check_format(where: Directory) -> None:
     disk, has_keys = plain_of(where.disk), keyring_of(where.disk) is not None
     if has_keys or where.vfs is None:
         require_store_keys(where.disk, where.data)
-    path = f"{where.data}/format"
+    path = f"{where.data}/{layout.FORMAT}"
     if disk.exists(path):
-        file = disk.open(path, writable=False)
-        text = file.read(0, 256).decode("utf-8", "replace")
-        file.close()
+        text = read_text(disk, path)[:256]
+        if text == RESTORED_TEXT:
+            write_text(disk, where.data, layout.FORMAT, format_text(where.disk))
+            return
         if text == (ENCRYPTED_TEXT if has_keys else FORMAT_TEXT):
             return
         if text == ENCRYPTED_TEXT:
@@ -502,23 +533,15 @@ def _append_founders(journal: Journal, store: Store, founders: Sequence[Member])
     index, own = store.applied[0], store.meta.member_id
     ids = [founder.id for founder in founders]
     is_restored = store.meta.notes.get(JOURNAL_NOTE) == JOURNAL_BEGINS
-    is_founder = own in ids and (not is_restored or cluster_id(ids) == store.meta.cluster_id)
+    is_its_cluster = founders == restored_for(store) or cluster_id(ids) == store.meta.cluster_id
+    is_founder = own in ids and (not is_restored or is_its_cluster)
     begins = is_founder and (is_restored or (index == 0 and journal.first_index == 1))
     found(journal, founders, own=own, after=index, begins=begins)
 
 
 def _forget_restore(store: Store) -> None:
     """Remove the note of the restore: from now on an empty journal means that it was lost."""
-    meta = store.meta
-    store.write(
-        Batch(
-            index=meta.index,
-            term=meta.term,
-            revision=meta.revision,
-            compact_revision=meta.compact_revision,
-            notes={JOURNAL_NOTE: ""},
-        )
-    )
+    write_notes(store, {JOURNAL_NOTE: ""})
 
 
 def state_faults(database: Database) -> Iterator[str]:

@@ -4,9 +4,10 @@ No snapshot tells what clients saw after an earlier restore. Two things do:
 
     DIR.restored    beside the data directory, so that it outlives it: how the last restore or
                     recovery at this place raised the revision
-    the clock       with `--raise-to now`: 100,000 revisions a second, which no cluster outruns
+    the clock       100,000 revisions a second, which no cluster outruns
 
-Rule: all members of a cluster must begin at one revision, so the clock is never a default.
+Rule: all members of a cluster must begin at one revision, so the clock is the default only where
+one member chooses for all: in `trine restore` the first leader does (`core.mvcc.raising`).
 """
 
 import json
@@ -57,9 +58,7 @@ class Raising:
             return self.to
         seen = max(source, self.earlier.revision)
         if self.now_ms is not None:
-            clock = (self.now_ms - _EPOCH_MS) * _REVISIONS_A_MS
-            if clock < BUMP_REVISION:
-                raise StoreError("--raise-to now: this machine's clock is in the past; set it")
+            clock = revision_of_clock(self.now_ms)
             return clock if clock > seen else seen + BUMP_REVISION
         if self.is_repeated(source):
             return self.earlier.revision
@@ -84,6 +83,21 @@ class Raising:
                 "back: then restore again with --raise-to now."
             )
         return None if self.is_alone else f"Give the other members --raise-to {done.revision}."
+
+
+def revision_of_clock(now_ms: int) -> int:
+    """Return the revision that stands for a time. Raises StoreError if the clock is not set."""
+    if (clock := (now_ms - _EPOCH_MS) * _REVISIONS_A_MS) < BUMP_REVISION:
+        raise StoreError(
+            "the new revision follows this machine's clock, which is in the past: set it"
+        )
+    return clock
+
+
+def above_lost_writes(source: int, earlier: Raised, now_ms: int) -> int:
+    """Return the revision of a recovery. It does not pass the clock, which later restores use."""
+    seen, clock = max(source, earlier.revision), (now_ms - _EPOCH_MS) * _REVISIONS_A_MS
+    return clock if seen < clock < seen + BUMP_REVISION else seen + BUMP_REVISION
 
 
 def note_of(data_dir: str) -> str:

@@ -3,7 +3,7 @@
     DIR/rejoin                first, durably: the member's identity, and the `Phase`
     DIR/rejoining/            the new files, until they hold the cluster's data; the new journal is
                               in a folder of that name in the journal's directory
-    DIR/before-join-<time>/   then the old files, moved there one by one, and never deleted;
+    DIR/before-join-<time>/   then the old files: `server.directory.switch` moves them there,
                               with the file `LOST` if they may hold writes that the cluster lacks
 
 INV-DATA-KEPT: until the new files are complete, the old ones stay where `trine recover` finds them.
@@ -17,7 +17,6 @@ Rule: the next start finishes a move that was interrupted. All files are accesse
 port, so that the simulator can crash in the middle. Files that people wrote stay where they are.
 """
 
-import errno
 import json
 from collections.abc import Iterator
 from enum import StrEnum
@@ -26,27 +25,20 @@ from typing import Any, Final, cast
 from attrs import evolve, frozen
 
 from net.disk import Disk
-from net.journal.scan import SUFFIX
-from net.peers.consent import Consent
-from net.peers.known_members import NAME as ACQUAINTANCES
 from net.store.encrypted_disk import plain_of
 from net.store.files import is_of_a_generation, is_unfinished_copy
 from server.configuration.clustering import Joined
-from server.configuration.dqlite import JOIN
+from server.directory import layout, switch
 from server.directory.join_file import joined_of, text_of
+from server.directory.layout import JOIN, Procedure
 from server.directory.opening import Directory
+from server.directory.records import lock_directory, names_in, read_text, remove, write_text
 from server.directory.refusals import RefusedToStartError
 
-ASIDE: Final = "before-join-"
-REJOIN: Final = "rejoin"
-LOST: Final = "LOST-WRITES"
-_LOST_TEXT: Final = """\
-This folder may hold acknowledged writes that the cluster does not have: the member served clients
-with these files, and then joined a cluster with another history. To read them, run trine recover
-on a copy of this folder. trine doctor reports this file until you delete it.
-"""
+ASIDE: Final = Procedure.REJOIN.aside
+REJOIN: Final = layout.REJOIN
+LOST: Final = layout.LOST_WRITES
 _MOVES_TO: Final = "movesTo"
-_FORMAT: Final = "format"
 
 
 class Phase(StrEnum):
@@ -57,6 +49,7 @@ class Phase(StrEnum):
     RECEIVES = "receives"
     """It runs on the new files, and serves no client. `mark_complete` ends this."""
     MOVES_OLD = "moves-old"
+    """From here on the file `switch` has the phase. Release 0.2.0 wrote it into `rejoin`."""
     MOVES_NEW = "moves-new"
 
 
@@ -93,12 +86,9 @@ def mark_complete(where: Directory, stamp: str) -> None:
 
     `stamp` is the time, as part of the name of the folder for the old files.
     """
-    under_way = _read_rejoin(where)
-    assert under_way is not None, "INV-DATA-KEPT"
-    aside = f"{ASIDE}{stamp}"
-    while where.disk.exists(f"{where.data}/{aside}"):
-        aside += "+"
-    _record(where, evolve(under_way, phase=Phase.MOVES_OLD, aside=aside))
+    found = under_way(where)
+    assert found is not None, "INV-DATA-KEPT"
+    switch.commit(where, Procedure.REJOIN, stamp, may_lose_writes=found.may_lose_writes)
 
 
 def resume(where: Directory) -> Rejoin | None:
@@ -107,29 +97,49 @@ def resume(where: Directory) -> Rejoin | None:
     In the phase RECEIVES the member must run in `where.for_rejoining()`. In any other the rejoin
     is complete, and the old files are in `aside`. The caller holds the directory's lock.
     """
-    found, new = _read_rejoin(where), where.for_rejoining()
+    found = under_way(where)
     if found is None:
+        switch.finish(where)  # It deletes the file `rejoin` before its own.
         return None
+    if found.phase is Phase.RECEIVES:
+        return found
     if found.phase is Phase.CLEARS:
-        _remove(new)
-        found = _record(where, evolve(found, phase=Phase.RECEIVES))
-    if found.phase is Phase.MOVES_OLD:
-        _move_aside(where, found.aside)
-        if where.disk.exists(path := f"{where.data}/{_FORMAT}"):
-            # With it the folder is a data directory for trine recover and trine check.
-            _write(where.disk, f"{where.data}/{found.aside}", _FORMAT, _text(where.disk, path))
-        if found.may_lose_writes:
-            _write(where.disk, f"{where.data}/{found.aside}", LOST, _LOST_TEXT)
-        found = _record(where, evolve(found, phase=Phase.MOVES_NEW))
-    if found.phase is Phase.MOVES_NEW:
-        _move(where.disk, new.journal, where.journal, _segments(where.disk, new.journal))
-        names = [each for each in _names(where.disk, new.data) if each == _FORMAT]
-        _move(where.disk, new.data, where.data, [*_members_files(where.disk, new.data), *names])
-        _remove(new)
-        Consent(where.disk, where.data).withdraw()
-        where.disk.unlink(f"{where.data}/{REJOIN}")
-        where.disk.sync_directory(where.data)
-    return found
+        switch.discard(where, Procedure.REJOIN)
+        return _record(where, evolve(found, phase=Phase.RECEIVES))
+    adopt_old_switch(where)
+    switch.finish(where)
+    return evolve(found, phase=Phase.MOVES_NEW)
+
+
+def under_way(where: Directory) -> Rejoin | None:
+    """Return the rejoin that has begun in a directory. Raises RefusedToStartError."""
+    found = _read_rejoin(where)
+    if found is None or (begun := switch.committed(where)) is None:
+        return found
+    return evolve(found, phase=Phase(begun.step), aside=begun.aside)
+
+
+def abandon(where: Directory) -> None:
+    """Drop a rejoin that is not complete, with its new files: the old ones count again."""
+    if (found := under_way(where)) is not None:
+        assert found.phase in (Phase.CLEARS, Phase.RECEIVES), "INV-DATA-KEPT"
+        # The record first: no member must run on the remains of the new files.
+        remove(plain_of(where.disk), f"{where.data}/{REJOIN}")
+        switch.discard(where, Procedure.REJOIN)
+
+
+def adopt_old_switch(where: Directory) -> None:
+    """Write the file `switch` for a rejoin whose files release 0.2.0 had begun to move."""
+    found = under_way(where)
+    if found is not None and found.aside and switch.committed(where) is None:
+        begun = switch.Switch(
+            by=Procedure.REJOIN,
+            aside=found.aside,
+            is_journal_apart=switch.is_journal_apart(where),
+            may_lose_writes=found.may_lose_writes,
+            step=switch.Step(found.phase),
+        )
+        switch.record(where, begun)
 
 
 def is_rejoining(where: Directory) -> bool:
@@ -139,7 +149,7 @@ def is_rejoining(where: Directory) -> bool:
 
 def folders_with_lost_writes(disk: Disk, data: str) -> Iterator[str]:
     """Yield the names of the folders in a data directory that hold the file `LOST`."""
-    for name in _names(disk, data):
+    for name in names_in(disk, data):
         if name.startswith(ASIDE) and disk.exists(f"{data}/{name}/{LOST}"):
             yield name
 
@@ -149,10 +159,12 @@ def leave(where: Directory, back: Return, stamp: str) -> str:
 
     The member must have stopped. `stamp` is the time, as part of the new name.
     """
-    lock = where.disk.lock(f"{where.data}/LOCK")
+    lock = lock_directory(plain_of(where.disk), where.data)
     try:
         aside = f"{ASIDE}{stamp}" if back.has_data else ""
-        _write(where.disk, where.data, JOIN, text_of(back.joined, **{_MOVES_TO: aside}))
+        write_text(
+            plain_of(where.disk), where.data, JOIN, text_of(back.joined, **{_MOVES_TO: aside})
+        )
         _finish(where, back.joined, aside)
     finally:
         lock.release()
@@ -180,13 +192,16 @@ def come_back(where: Directory) -> Joined | None:
 
 def _finish(where: Directory, joined: Joined, aside: str) -> None:
     """Move or delete the remaining old files."""
-    disk = where.disk
+    disk = plain_of(where.disk)
     if aside:
-        _move_aside(where, aside)
+        switch.move_old(where, aside, (JOIN,))
     else:
-        _delete(disk, where.data, _members_files(disk, where.data))
-        _delete(disk, where.journal, _segments(disk, where.journal))
-    _write(disk, where.data, JOIN, text_of(joined))
+        for name in names_in(disk, where.data):
+            if name == layout.PEERS or is_of_a_generation(name) or is_unfinished_copy(name):
+                remove(disk, f"{where.data}/{name}")
+        for name in switch.segments_in(disk, where.journal):
+            remove(disk, f"{where.journal}/{name}")
+    write_text(disk, where.data, JOIN, text_of(joined))
 
 
 def _read_rejoin(where: Directory) -> Rejoin | None:
@@ -216,90 +231,9 @@ def _record(where: Directory, now: Rejoin) -> Rejoin:
         "phase": now.phase,
         _MOVES_TO: now.aside,
     }
-    _write(where.disk, where.data, REJOIN, text_of(now.joined, **more))
+    write_text(plain_of(where.disk), where.data, REJOIN, text_of(now.joined, **more))
     return now
 
 
-def _move_aside(where: Directory, aside: str) -> None:
-    """Move the member's files into a folder. A journal elsewhere stays on its own file system."""
-    disk = where.disk
-    disk.make_directory(f"{where.data}/{aside}")
-    _move(disk, where.data, f"{where.data}/{aside}", _members_files(disk, where.data))
-    if where.journal.startswith(f"{where.data}/"):
-        beside_store = f"{where.data}/{aside}/journal"
-        try:
-            _move(disk, where.journal, beside_store, _segments(disk, where.journal))
-        except OSError as error:
-            if error.errno != errno.EXDEV:  # The folder is a mount point, or a link.
-                raise
-            disk.remove_directory(beside_store)
-    _move(disk, where.journal, f"{where.journal}/{aside}/journal", _segments(disk, where.journal))
-
-
-def _move(disk: Disk, source: str, target: str, names: list[str]) -> None:
-    if names:
-        disk.make_directory(target)
-        for name in names:
-            disk.rename(f"{source}/{name}", f"{target}/{name}")
-        disk.sync_directory(target)
-        disk.sync_directory(source)
-
-
-def _delete(disk: Disk, directory: str, names: list[str]) -> None:
-    for name in names:
-        disk.unlink(f"{directory}/{name}")
-    if names:
-        disk.sync_directory(directory)
-
-
-def _remove(new: Directory) -> None:
-    """Delete the folders of the new files, with what is left in them."""
-    for folder in (new.journal, new.data):
-        if new.disk.exists(folder):
-            _delete(new.disk, folder, new.disk.list_directory(folder))
-            new.disk.remove_directory(folder)
-
-
-def _names(disk: Disk, directory: str) -> list[str]:
-    return disk.list_directory(directory) if disk.exists(directory) else []
-
-
-def _members_files(disk: Disk, directory: str) -> list[str]:
-    """Return the files that a member wrote, and none that an operator put beside them."""
-    return [
-        name
-        for name in _names(disk, directory)
-        if name == ACQUAINTANCES or is_of_a_generation(name) or is_unfinished_copy(name)
-    ]
-
-
-def _segments(disk: Disk, directory: str) -> list[str]:
-    return [name for name in _names(disk, directory) if name.endswith(SUFFIX)]
-
-
 def _fields(disk: Disk, path: str) -> dict[str, Any]:
-    return cast("dict[str, Any]", json.loads(_text(disk, path)))  # JSON, as it comes
-
-
-def _text(disk: Disk, path: str) -> str:
-    file = plain_of(disk).open(path, writable=False)
-    try:
-        return file.read(0, file.size_bytes()).decode("utf-8", "replace")
-    finally:
-        file.close()
-
-
-def _write(disk: Disk, directory: str, name: str, text: str) -> None:
-    """Replace a small file atomically and durably."""
-    path = f"{directory}/{name}"
-    new = f"{path}.new"
-    if disk.exists(new):
-        disk.unlink(new)
-    file = plain_of(disk).create(new)
-    try:
-        file.write(0, text.encode())
-        file.datasync()
-    finally:
-        file.close()
-    disk.rename(new, path)
-    disk.sync_directory(directory)
+    return cast("dict[str, Any]", json.loads(read_text(plain_of(disk), path)))  # JSON, as it comes

@@ -1,45 +1,50 @@
-"""Takes over the data of an etcd that ran alone in this directory, at the first start.
+"""Takes over etcd's data in this directory, at a start. It fills the stage of a switch.
 
-    DIR/member/        etcd's files: read, never written, and locked as etcd locks them, so that
-                       etcd does not start beside Trine
-    DIR/taking-over/   the new store while it is made; a start after a crash makes it anew
-    DIR/took-over      which transaction of etcd's database was the last; then
-    DIR/format         makes the directory Trine's
+    etcd's folder `member`             without data of Trine       beside data of Trine
+    an etcd ran on it alone            is taken over               two histories: no start
+    it ran in a cluster of several     only if forced to be alone  two histories: no start
+    etcdutl has just restored it       is taken over               is taken over
 
-Rule: the member keeps its ids, its revisions and its alarms, so clients notice nothing. A dry run
-takes the same steps up to `took-over`, in a folder of its own. If etcd has run since the takeover,
-there are two histories, and no member starts until an operator chose one.
+Rule: the member keeps its ids, its revisions and its alarms, so clients notice nothing. etcd's
+files are never written. They move aside with the old data, so a job that copies them fails. A dry
+run takes the same steps up to the commit, in a folder of its own.
 """
 
-import os
-import shutil
+import os.path
+import time
 from collections.abc import Sequence
-from contextlib import closing
-from functools import partial
+from contextlib import ExitStack, closing
 from typing import Final, NamedTuple
 
+from core.model.members import Member, MemberRole
 from net.backup.bbolt import Reader
 from net.backup.etcd_source import DATABASE, LOG, EtcdDirectory
 from net.backup.etcd_v2 import may_have_v2_keys
-from net.backup.snapshot import meta_of, write_store
-from net.disk import Disk, RealDisk, RealLock, hold
+from net.backup.protection import noted_protection
+from net.backup.snapshot import ContentDigest, lineage_notes, meta_of, write_store
+from net.disk import Disk, RealDisk, RealLock, hold, hold_on, is_folder
 from net.event_loop.founding import to_pack
 from net.observe.telemetry import Logger
-from net.store.batch import Identity, Meta
-from net.store.files import state_path, sweep
-from server.configuration.atomic_files import replace_file, sync_directory
+from net.store import meta
+from net.store.batch import ChangeRow, Identity, Meta
+from net.store.encrypted_disk import plain_of, vfs_of
 from server.configuration.config import Config
-from server.configuration.data_directories import TOOK_OVER
 from server.configuration.numbers import whole
+from server.directory import layout, switch
+from server.directory.disaster_recovery import stored_in
 from server.directory.encryption import format_text
+from server.directory.layout import ETCD_FOLDER, Procedure
+from server.directory.opening import Directory
+from server.directory.origin import Origin, write_origin
+from server.directory.protection import offer_of
+from server.directory.records import lock_directory, read_text, remove, write_text
 from server.directory.refusals import RefusedToStartError
+from server.directory.settling import settle
+from server.directory.state import inspect, was_restored_by_etcdutl
 from server.replacement.account import Account, Charge
 from server.replacement.checks import V2_KEYS, Predecessor, Start, Successor, findings
 
-_WORK: Final = "taking-over"
-_TRIAL: Final = "taking-over-dry-run"
 _OTHER_FLAGS: Final = "take the data to another directory with trine snapshot restore"
-_LINE_BYTES_MAX: Final = 100
 
 
 class Prepared(NamedTuple):
@@ -54,93 +59,167 @@ class Prepared(NamedTuple):
 def take_over(
     data: str, wal_dir: str, log: Logger, disk: Disk | None = None, *, config: Config | None = None
 ) -> RealLock | None:
-    """Take over etcd's data if there is any, and lock it; return the lock, to hold until the end.
+    """Take over etcd's data on the real disk, if there is any, as `take_over_in` does.
 
-    `wal_dir` is looked into if etcd's log is not in its usual place. `config` is that of the
-    member, which listens already. Raises RefusedToStartError, StoreError, DiskLocked while etcd
-    runs, and other errors of the disk.
+    Return a lock on etcd's database in its new place, to hold until the end.
     """
-    if not os.path.exists(os.path.join(data, DATABASE)):
-        return None
-    if not os.path.exists(os.path.join(data, "format")):
+    disk = disk or RealDisk()
+    where = Directory(disk, data, wal_dir or os.path.join(data, layout.JOURNAL), vfs_of(disk))
+    aside = take_over_in(where, log, int(time.time()), config)
+    database = os.path.join(aside, DATABASE)
+    return hold(database, alone=True) if aside and os.path.exists(database) else None
+
+
+def take_over_in(where: Directory, log: Logger, now_s: int, config: Config | None = None) -> str:
+    """Take over etcd's data; return the folder with its files, or "" if there were none.
+
+    The journal's directory is looked into if etcd's log is not in its usual place. `config` is that
+    of the member, which listens already. Raises RefusedToStartError, StoreError, DiskLocked while
+    etcd or a member runs, and other errors of the disk.
+    """
+    disk, data, stamp = plain_of(where.disk), where.data, layout.stamp_of(now_s)
+    if not disk.exists(database := f"{data}/{DATABASE}"):
+        return ""
+    with ExitStack() as held:
+        held.callback(lock_directory(disk, data).release)
+        if (finished := settle(where)) is not None:
+            return f"{data}/{finished.aside}"
+        if inspect(disk, data).has_data and disk.exists(f"{data}/{layout.TOOK_OVER}"):
+            _require_left_over(where)
+            held.callback(hold_on(disk, database, alone=True).release)
+            return _move_left_over(where, log, stamp)
+        # It stays open, and so locked, until its files have moved.
+        source = held.enter_context(closing(EtcdDirectory(where.disk, data, _log_dir(where))))
+        if inspect(disk, data).has_data and not source.is_just_restored:
+            raise _two_histories(data, f"etcd was started in {data}")
+        stage = held.enter_context(switch.staging(where, Procedure.TAKEOVER))
         new = None if config is None else Successor(config, Start.UNDER_WAY, _OTHER_FLAGS)
-        disk = disk or RealDisk()
-        _switch(data, _prepare(data, wal_dir, _WORK, disk, new), log, disk)
-    lock = hold(os.path.join(data, DATABASE), alone=True)
-    with open(os.path.join(data, TOOK_OVER), encoding="ascii", errors="replace") as file:
-        known = whole(file.readline(_LINE_BYTES_MAX).strip().rpartition(" ")[2], (1 << 64) - 1)
-    if known is None:
-        lock.release()
-        raise RefusedToStartError(
-            f"{data}/{TOOK_OVER} is damaged, so it is unknown whether etcd has run here since "
-            f"Trine took over. To go on with Trine's data, move {data}/member away"
-        )
-    if known != _transaction(data):
-        lock.release()
-        raise RefusedToStartError(
-            f"etcd has run in {data} since Trine took it over, so there are two histories. To go "
-            f"on with Trine's, move {data}/member away. To go on with etcd's, move everything else "
-            "away, and start again"
-        )
-    return lock
+        prepared = _prepare(where, source, stage, new)
+        if old_id := meta.noted_id(prepared.facts, meta.PREDECESSOR_NOTE):
+            origin = Origin(restored_s=now_s, revision=prepared.facts.revision, predecessor=old_id)
+            write_origin(disk, stage, origin)
+        write_text(disk, stage, layout.FORMAT, format_text(where.disk))
+        aside = switch.switch_to(where, Procedure.TAKEOVER, stamp)
+    _log_taken(data, aside, prepared, log)
+    return aside
 
 
 def rehearse(config: Config, disk: Disk) -> Prepared:
     """Do all that `take_over` does before it changes anything, and raise what it would."""
-    new = Successor(config, Start.NEXT, _OTHER_FLAGS)
-    prepared = _prepare(config.data_dir, config.journal_dir, _TRIAL, disk, new)
-    shutil.rmtree(os.path.join(config.data_dir, _TRIAL))
-    return prepared
-
-
-def _transaction(data: str) -> int:
-    file = RealDisk().open(os.path.join(data, DATABASE), writable=False)
-    try:
-        return Reader(file).transaction
-    finally:
-        file.close()
-
-
-def _prepare(data: str, wal_dir: str, folder: str, disk: Disk, new: Successor | None) -> Prepared:
-    """Check all, and write the store into a folder of `data`; on a fault the folder goes."""
-    usual, work = os.path.join(data, LOG), os.path.join(data, folder)
-    log_dir = usual if os.path.isdir(usual) else wal_dir
-    with closing(EtcdDirectory(disk, data, log_dir)) as source:
-        _require_alone(data, source)
-        members = list(source.members.values())
-        left = source.torn_end, V2_KEYS if may_have_v2_keys(data, log_dir) else ""
-        urls = [url for member in members for url in member.client_urls]
-        old = Predecessor(client_urls=urls, is_running=False, left_behind=[e for e in left if e])
-        account = Account()
-        # The database alone first: to apply the log, all of it is loaded into memory.
-        for rows in source.database.rows():
-            account.add(rows)
-        stored = source.database.facts()
-        _check(data, old, new, account.charge(stored.compact_revision, len(stored.leases)))
-        identity = Identity(source.log.cluster_id, source.log.member_id)
-        facts = partial(meta_of, source, identity, to_pack(members))
-        shutil.rmtree(work, ignore_errors=True)
+    where = Directory(disk, config.data_dir, config.journal_dir, vfs_of(disk))
+    folder = f"{where.data}/{layout.TAKEOVER_TRIAL}"
+    with closing(EtcdDirectory(disk, where.data, _log_dir(where))) as source:
         try:
-            disk.make_directory(work)
-            made = write_store(source, disk, work, facts, has_alarms=True, seen=account.add)
-            charge = account.charge(made.compact_revision, len(source.facts().leases))
-            warnings = _check(data, old, new, charge)
-        except BaseException:
-            shutil.rmtree(work, ignore_errors=True)
-            raise
-        return Prepared(made, source.database.reader.transaction, charge, warnings)
+            disk.make_directory(folder)
+            return _prepare(where, source, folder, Successor(config, Start.NEXT, _OTHER_FLAGS))
+        finally:
+            remove(plain_of(disk), folder)
 
 
-def _require_alone(data: str, source: EtcdDirectory) -> None:
-    if len(source.member_ids) > 1:
+def _log_dir(where: Directory) -> str:
+    return usual if is_folder(where.disk, usual := f"{where.data}/{LOG}") else where.journal
+
+
+def _require_left_over(where: Directory) -> None:
+    """Refuse unless etcd's folder is the one that a release up to 0.2.0 took over and left."""
+    data, disk = where.data, plain_of(where.disk)
+    noted = read_text(disk, f"{data}/{layout.TOOK_OVER}").strip().rpartition(" ")[2]
+    if (known := whole(noted, (1 << 64) - 1)) is None:
+        raise RefusedToStartError(
+            f"{data}/{layout.TOOK_OVER} is damaged, so it is unknown whether etcd has run here "
+            f"since Trine took over. To go on with Trine's data, move "
+            f"{data}/{ETCD_FOLDER} away"
+        )
+    with closing(disk.open(f"{data}/{DATABASE}", writable=False)) as file:
+        is_same = Reader(file).transaction == known
+    # Every restore by etcdutl ends with about the same transaction: only its content tells.
+    if was_restored_by_etcdutl(disk, data):
+        with closing(EtcdDirectory(where.disk, data, _log_dir(where))) as source:
+            taken = lineage_notes(source.digest, source.log.cluster_id)[meta.LINEAGE_NOTE]
+            is_restored = source.is_just_restored
+        if is_restored and stored_in(where.disk, data)[0].notes.get(meta.LINEAGE_NOTE) != taken:
+            raise RefusedToStartError(
+                f"{data}/{ETCD_FOLDER} is a restore by etcdutl, and not the one that Trine took over. To "
+                f"serve it, delete {data}/{layout.TOOK_OVER}. To go on with Trine's data, move "
+                f"{data}/{ETCD_FOLDER} away"
+            )
+    if not is_same:
+        raise _two_histories(data, f"etcd has run in {data} since Trine took it over")
+
+
+def _move_left_over(where: Directory, log: Logger, stamp: str) -> str:
+    aside = switch.free_aside(where, Procedure.TAKEOVER, stamp)
+    switch.move_etcds(where, aside)
+    remove(plain_of(where.disk), f"{where.data}/{layout.TOOK_OVER}")
+    log.warn(
+        "moved the files of etcd, which are as old as the takeover; a job that copied them made no "
+        "current backups: use trine snapshot save, or --backup-schedule",
+        path=f"{where.data}/{aside}",
+    )
+    return f"{where.data}/{aside}"
+
+
+def _two_histories(data: str, why: str) -> RefusedToStartError:
+    return RefusedToStartError(
+        f"{why}, so there are two histories. Trine's data is whole: to go on with it, move "
+        f"{data}/{ETCD_FOLDER} away. To go on with etcd's, move that folder into an empty "
+        "directory DIR, and run trine restore DIR"
+    )
+
+
+def _prepare(
+    where: Directory, source: EtcdDirectory, folder: str, new: Successor | None
+) -> Prepared:
+    """Check all, and write the store into a folder."""
+    data, account, digest = where.data, Account(), ContentDigest()
+    members = _members(data, source, is_forced=new is not None and new.config.forces_new_cluster)
+    has_v2_keys = isinstance(plain_of(where.disk), RealDisk) and may_have_v2_keys(
+        data, _log_dir(where)
+    )
+    left = [each for each in (source.torn_end, V2_KEYS if has_v2_keys else "") if each]
+    urls = [url for member in members for url in member.client_urls]
+    old = Predecessor(client_urls=urls, is_running=False, left_behind=left)
+    # The database alone first: to apply the log, all of it is loaded into memory.
+    for rows in source.database.rows():
+        account.add(rows)
+    stored = source.database.facts()
+    _check(data, old, new, account.charge(stored.compact_revision, len(stored.leases)))
+
+    def seen(rows: Sequence[ChangeRow]) -> None:
+        account.add(rows)
+        digest.add(rows)
+
+    def facts() -> Meta:
+        # The files that etcdutl writes for the members of one cluster differ; their data does not.
+        identity = Identity(source.log.cluster_id, source.log.member_id)
+        made = meta_of(source, identity, to_pack(members), digest=digest.of(source.facts()))
+        # What etcd advertised was compared with the listeners above.
+        return meta.annotate(made, {meta.PROTECTION_NOTE: noted_protection(source.notes).note})
+
+    if new is not None and (why := offer_of(new.config).refusal(noted_protection(source.notes))):
+        raise RefusedToStartError(f"{data}/{ETCD_FOLDER} is not taken over: {why}")
+    made = write_store(source, where.disk, folder, facts, has_alarms=True, seen=seen, vfs=where.vfs)
+    charge = account.charge(made.compact_revision, len(source.facts().leases))
+    return Prepared(
+        made, source.database.reader.transaction, charge, _check(data, old, new, charge)
+    )
+
+
+def _members(data: str, source: EtcdDirectory, *, is_forced: bool) -> list[Member]:
+    """Return the members of the cluster after the takeover."""
+    members = sorted(source.members.values())
+    if is_forced:
+        return [e._replace(role=MemberRole.VOTER) for e in members if e.id == source.log.member_id]
+    if len(source.member_ids) > 1 and not source.is_just_restored:
         raise RefusedToStartError(
             f"{data} belongs to an etcd cluster of {len(source.member_ids)} members, of which "
             "others may have newer data. Save a snapshot of that cluster with trine snapshot "
-            "save, and restore it for each new member with trine snapshot restore. If the others "
-            "are lost, that command takes this directory too"
+            "save, stop it, and run trine restore with that file on each member. If the others "
+            "are lost, start with --force-new-cluster"
         )
-    if source.members and not any(member.votes for member in source.members.values()):
+    if members and not any(member.votes for member in members):
         raise RefusedToStartError(f"{data} is damaged: etcd's only member is a learner")
+    return members
 
 
 def _check(data: str, old: Predecessor, new: Successor | None, charge: Charge) -> list[str]:
@@ -152,16 +231,11 @@ def _check(data: str, old: Predecessor, new: Successor | None, charge: Charge) -
     return [each.text for each in found]
 
 
-def _switch(data: str, prepared: Prepared, log: Logger, disk: Disk) -> None:
-    work, made = os.path.join(data, _WORK), prepared.facts
-    sweep(disk, state_path(data, 1))
-    os.rename(state_path(work, 1), state_path(data, 1))
-    shutil.rmtree(work)
-    sync_directory(data)
-    replace_file(data, TOOK_OVER, f"transaction of etcd's database: {prepared.transaction}\n")
-    replace_file(data, "format", format_text(disk))
+def _log_taken(data: str, aside: str, prepared: Prepared, log: Logger) -> None:
+    made = prepared.facts
     log.info(
         "took over the data of etcd; its files are unchanged, and locked while this member runs",
+        moved_to=aside,
         data_dir=data,
         revision=made.revision,
         member=f"{made.member_id:x}",

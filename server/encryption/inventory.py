@@ -14,12 +14,17 @@ from net.encryption.keys import key_id_of
 from net.journal.layout import HEADER_BYTES, decode_header
 from net.observe.telemetry import Logger
 from net.store.encrypted_file import is_encrypted, needed_key
+from server.directory import layout
 
 PLAIN: Final = "plain"
 DAMAGED: Final = "damaged"
 _SQLITE: Final = (b"SQLite format 3\0", b"\x37\x7f\x06\x82", b"\x37\x7f\x06\x83")
 """The first bytes of a database and of a WAL."""
-_SET_ASIDE: Final = ("before-", "member", "recovering", "backup.tmp")
+_SET_ASIDE: Final = (
+    *(name for each in layout.Procedure for name in (each.aside, each.stage)),
+    layout.ETCD_FOLDER,
+    layout.BACKUP_SCRATCH,
+)
 
 
 def keys_needed(path: str) -> Iterator[tuple[str, str]]:
@@ -49,9 +54,9 @@ def _files(path: str) -> Iterator[str]:
         yield path
         return
     for directory, below, names in os.walk(path, onerror=_raise):
-        below[:] = sorted(set(below) - {"lost+found"})
+        below[:] = sorted(set(below) - {layout.LOST_AND_FOUND})
         yield from filter(os.path.isfile, (os.path.join(directory, name) for name in sorted(names)))
-        if os.path.islink(journal := os.path.join(directory, "journal")) and directory == path:
+        if os.path.islink(journal := os.path.join(directory, layout.JOURNAL)) and directory == path:
             yield from _files(journal)
 
 

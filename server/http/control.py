@@ -62,6 +62,8 @@ from server.http.peer_rules import change_refusal, page_refusal, sql_refusal
 
 SOCKET: Final = control_socket.SOCKET
 CLUSTER_ID_HEADER: Final = "X-Etcd-Cluster-ID"
+RESTORE_HEADER: Final = "X-Trine-Restore"
+"""The mark of the member's setting `restore`, once the restored cluster has its revision."""
 TRUST: Final = "/control/trust/"
 GUEST_BYTES_MAX: Final = 8 << 10
 _NO_TOKENS: Final = (
@@ -209,7 +211,9 @@ class Control:
         disk: Disk | None = None,
         boundary: Boundary = NO_BOUNDARY,
         has_users: Callable[[], bool] = lambda: False,
+        has_revision: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._has_revision = has_revision
         self.boundary = boundary
         self._has_users = has_users
         self._is_stopping = False
@@ -336,8 +340,10 @@ class Control:
             }
             for one in self._member.members()
         ]
-        cluster_id = f"{self._member.cluster_id:x}"
-        return attrs.evolve(document(listed), headers=((CLUSTER_ID_HEADER, cluster_id),))
+        headers = [(CLUSTER_ID_HEADER, f"{self._member.cluster_id:x}")]
+        if self._config.restore is not None and listed and self._has_revision():
+            headers.append((RESTORE_HEADER, self._config.restore.mark))
+        return attrs.evolve(document(listed), headers=tuple(headers))
 
     def _cluster(self, request: Http1Request) -> Http1Response | Http1Pending:
         if request.query.get("linearizable", ["false"])[-1] != "true":

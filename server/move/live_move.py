@@ -90,7 +90,7 @@ class LiveMove(Generic[Change]):
         try:
             made = self._write_until_whole(partial(self._later, move), identity, founders)
             if self._target.snapshot:
-                with closing(connection.reader(state_path(self._target.directory, 1))) as store:
+                with closing(connection.reader(state_path(self._target.stage, 1))) as store:
                     etcd_snapshot.save(store, RealDisk(), self._target.copy, has_threads=True)
             faultpoint("move.written")
             if made.revision < self._due:
@@ -152,7 +152,7 @@ class LiveMove(Generic[Change]):
             return write_store(
                 data,
                 target.disk,
-                target.directory,
+                target.stage,
                 facts,
                 written=self._tell_copied,
                 seen=self._account.add,

@@ -31,6 +31,7 @@ from net.store.encrypted_disk import plain_of
 from net.store.errors import StoreCutShort, StoreDamaged, StoreError, StoreMissing, is_unreadable
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
+from server.directory import layout
 from server.directory.opening import Directory
 from server.directory.refusals import DamagedDirectoryError
 from server.directory.rejoining import Rejoin, rejoin
@@ -58,7 +59,7 @@ class DamagedStarts:
             return None
         if isinstance(fault, OSError) and not is_unreadable(fault):
             return None
-        lock = where.disk.lock(f"{where.data}/LOCK")
+        lock = where.disk.lock(f"{where.data}/{layout.LOCK}")
         try:
             joined = _cluster_of(config, where) if is_damage(fault, where) else None
         finally:

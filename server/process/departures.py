@@ -21,6 +21,7 @@ from net.peers.greeter import Greeter
 from net.peers.hello import Contact
 from server.configuration.clustering import Joined, KnownMember
 from server.configuration.config import Config
+from server.directory import layout
 from server.directory.opening import Directory
 from server.directory.rejoining import (
     Phase,
@@ -48,7 +49,7 @@ def next_start(config: Config, where: Directory, log: Logger) -> Generator[Confi
     if (joined := come_back(where)) is not None:
         config = evolve(config, joined=joined)
     if is_rejoining(where):
-        lock = where.disk.lock(f"{where.data}/LOCK")
+        lock = where.disk.lock(f"{where.data}/{layout.LOCK}")
         try:
             found = resume(where)
             if found is not None and found.phase is Phase.RECEIVES:

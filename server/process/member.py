@@ -5,6 +5,7 @@ the process with exit code 1, and the next start recovers. `server.process.assem
 the parts, and `server.process.platform` is the system below them.
 """
 
+import time
 import traceback
 from collections.abc import Sequence
 from functools import partial
@@ -28,6 +29,7 @@ from net.transport.sockets import Sockets
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
 from server.directory.opening import Directory, Opened, RefusedToStartError
+from server.directory.settling import settle_at_start
 from server.process.assembly import (
     REMOVED_MS as REMOVED_MS,
     REQUEST_OVERHEAD_BYTES as REQUEST_OVERHEAD_BYTES,
@@ -38,6 +40,7 @@ from server.process.compactor import Compactor
 from server.process.damaged_start import DamagedStarts
 from server.process.departures import Restart, next_start
 from server.process.disk_space import has_room
+from server.process.first_revision import agree_on_revision
 from server.process.member_view import ControlServices
 from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
@@ -66,6 +69,7 @@ async def run_member(config: Config, log: Logger, ground: Platform | None = None
     try:
         while True:
             where = platform.directory(config)
+            settle_at_start(where, log)
             with next_start(config, where, log) as current:
                 ended = await _run(current, log, platform, damaged)
             if isinstance(ended, int):
@@ -143,7 +147,7 @@ async def _run(
             await platform.attend(nursery, running, log)
             nursery.start_soon(_guard_reserve, opened, where, platform, log)
             services.start(nursery)
-            nursery.start_soon(_back_up, config, opened, services, metrics, log)
+            nursery.start_soon(_back_up, config, opened, services, where, log)
             if rotation is not None:
                 nursery.start_soon(rotation.run, config.encryption.reload_ms)
             _serve_tokens(nursery, config, running, services, log)
@@ -266,9 +270,14 @@ def _node_config(config: Config, platform: Platform) -> NodeConfig:
 
 
 async def _back_up(
-    config: Config, opened: Opened, services: ControlServices, metrics: Metrics, log: Logger
+    config: Config, opened: Opened, services: ControlServices, where: Directory, log: Logger
 ) -> None:
-    """Take scheduled backups. A member without a schedule does not import their code."""
+    """Give a restored cluster its revision, then take scheduled backups.
+
+    A member without a schedule does not import their code.
+    """
+    node, metrics = opened.driver.node, opened.driver.metrics
+    await agree_on_revision(node, services.tables, where, log, lambda: int(1000 * time.time()))
     if config.backups is not None:
         from server.backups.scheduler import back_up
 

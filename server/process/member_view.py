@@ -11,6 +11,7 @@ from collections.abc import Callable
 import trio
 
 from core.model.members import MemberRole
+from core.mvcc.raising import awaits_revision
 from net.etcd.calls import Call
 from net.etcd.member_handle import MemberHandle
 from net.observe.telemetry import Logger
@@ -101,6 +102,7 @@ class ControlServices:
             disk=ground.directory(config).disk,
             boundary=port.boundary,
             has_users=lambda: opened.driver.node.state.auth.enabled,
+            has_revision=lambda: not awaits_revision(opened.driver.node.state),
         )
         self._cluster_files = ClusterFiles(
             view, config, log, tell=self.control.update_own, in_thread=ground.in_thread

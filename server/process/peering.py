@@ -31,6 +31,7 @@ from net.raft.membership import Membership
 from net.raft.replica import RaftConfig, Timing
 from net.raft.replicator import Entry, LogBounds, Replicator
 from net.store.batch import Identity
+from net.store.meta import PROTECTION_NOTE
 from net.transport.tls import CertificateNames, DiallingTls, ServerTls, TlsOptions
 from server.cluster.peer_port import peer_tls as peer_tls
 from server.configuration.config import Config
@@ -265,6 +266,7 @@ def peers_over(
             identity.member_id,
             load_received,
             0 if greeter is None else greeter.incarnation.number,
+            str(opened.driver.store.meta.notes.get(PROTECTION_NOTE, "")),
         ),
         log,
         peers.give,

@@ -56,6 +56,7 @@ from server.configuration.data_directories import has_etcd_database
 from server.configuration.logs import Outputs
 from server.directory.neighbours import bar_etcd, guard_against_kubeadm
 from server.directory.opening import Directory, Opened, open_member
+from server.directory.protection import offer_of
 from server.http.control import listen_control
 from server.process.monitor import MemberMonitor
 from server.process.peering import (
@@ -263,7 +264,7 @@ class OsPlatform:
         opened = open_member(
             self.directory(config), node, metrics, log,
             identity=identity, founders=founders, engine=engine, bits=self.bits,
-            successor=config.successor or 0, clock_us=self.now_us,
+            successor=config.successor or 0, clock_us=self.now_us, offer=offer_of(config),
         )  # fmt: skip
         self._mark(config, log)
         return opened

@@ -11,6 +11,7 @@ from functools import partial
 import attrs
 import trio
 
+from net.disk import RealDisk
 from net.native import twins
 from net.observe.telemetry import Logger
 from server.configuration.clustering import Joined
@@ -21,6 +22,7 @@ from server.configuration.logs import Outputs, open_outputs
 from server.configuration.preflight import address_of, is_begun, preflight
 from server.configuration.settings import Settings
 from server.configuration.storage_directory import adopt
+from server.directory.state import Condition, inspect
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
 from server.version import ETCD_VERSION, TRINE_BUILD
@@ -74,6 +76,8 @@ def run_logged(
     if config.wants_native and (obstacle := twins.obstacle()):
         log.info("serving with Python alone, at about half the rate", reason=obstacle)
     manager = manager or ServiceManager.of_environment(os.environ, log)
+    if not _prepare(config, log, manager):
+        return 1
     if config.trust is not None and not _enrol(config, log, manager):
         return 1
     has_data = is_begun(config.data_dir) or is_for_takeover(config.data_dir)
@@ -85,6 +89,23 @@ def run_logged(
         config = attrs.evolve(config, joined=joined)
     ground = OsPlatform(manager, outputs=outputs, changed_settings=changed_settings)
     return trio.run(run_member, config, log, ground)
+
+
+def _prepare(config: Config, log: Logger, manager: ServiceManager) -> bool:
+    """Finish a switch, and restore or recover if asked to; return whether the member can start."""
+    is_switching = inspect(RealDisk(), config.data_dir).condition is Condition.SWITCHING
+    if config.restore is None and not config.forces_new_cluster and not is_switching:
+        return True
+    from server.destinations.errors import reason_of
+    from server.restore.at_start import prepare_start
+    from server.restore.errors import FAULTS
+
+    try:
+        prepare_start(config, log, manager.starting)
+    except FAULTS as fault:
+        log.fatal("cannot start", reason=reason_of(fault))
+        return False
+    return True
 
 
 def _enrol(config: Config, log: Logger, manager: ServiceManager) -> bool:

@@ -73,6 +73,11 @@ class Account:
                 self._revisions.append(revision)
                 self._sums.append(self._sums[-1] + old)
 
+    @property
+    def key_count(self) -> int:
+        """The number of live keys."""
+        return len(self._costs)
+
     def charge(self, compact_revision: int, lease_count: int | None = None) -> Charge:
         """Return the charge. Without `lease_count` all leases count that a row has named."""
         leases = len(self._leases) if lease_count is None else lease_count

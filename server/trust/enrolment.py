@@ -19,6 +19,7 @@ from server.cluster.joining import RETRY_S, remember, remembered
 from server.configuration.config import Config
 from server.configuration.documents import Fields
 from server.configuration.preflight import is_begun
+from server.directory import layout
 from server.trust.authority import Authority, PrivateKey, public_text, read_private, sign
 from server.trust.errors import TrustError
 from server.trust.join_token import JoinToken, claim_of
@@ -38,7 +39,7 @@ def enrol(config: Config, log: Logger, asking: Callable[[], None]) -> None:
     data_dir, disk = config.data_dir, RealDisk()
     files = MemberFiles.of(data_dir)
     disk.make_directory(data_dir)
-    lock = disk.lock(os.path.join(data_dir, "LOCK"))
+    lock = disk.lock(os.path.join(data_dir, layout.LOCK))
     try:
         if config.join_token is not None:
             _try_listeners(config)

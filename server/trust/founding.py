@@ -6,6 +6,7 @@ from collections.abc import Mapping, Set
 from net.disk import Disk, DiskLocked
 from server.configuration.data_directories import TRINE, owner_of
 from server.configuration.storage_directory import is_of_dqlites_form
+from server.directory import layout
 from server.management.sql import stored_members
 from server.trust.authority import Authority, new_key
 from server.trust.errors import TrustError
@@ -32,7 +33,7 @@ def found(disk: Disk, data_dir: str, name: str, address: str, now_s: float) -> N
     _require_single(disk, data_dir)
     disk.make_directory(data_dir)
     try:
-        lock = disk.lock(os.path.join(data_dir, "LOCK"))
+        lock = disk.lock(os.path.join(data_dir, layout.LOCK))
     except DiskLocked as error:
         raise TrustError(f"a member is running on {data_dir}: stop it first") from error
     try:

@@ -212,6 +212,11 @@ class SimDisk:
 
     def rename(self, old: str, new: str) -> None:
         self.begin("rename", old)
+        if old in self._names.directories:
+            self._check_directory(parent(new))
+            self._names.rename_directory(old, new)
+            self.finish()
+            return
         inode = self._inode(old)
         self._check_directory(parent(new))
         self._names.change((old, None), (new, inode))
@@ -231,7 +236,8 @@ class SimDisk:
     def list_directory(self, path: str) -> list[str]:
         self.begin("list", path)
         self._check_directory(path)
-        return sorted(name.rpartition("/")[2] for name in self._names.live if parent(name) == path)
+        paths = (*self._names.live, *(self._names.directories - {"", "."}))
+        return sorted(name.rpartition("/")[2] for name in paths if parent(name) == path)
 
     def exists(self, path: str) -> bool:
         self.check_alive()

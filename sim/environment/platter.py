@@ -66,6 +66,20 @@ class Names:
         _apply_names(self.live, change)
         self.unsynced.append(change)
 
+    def rename_directory(self, old: str, new: str) -> None:
+        """Rename a directory. Like its creation, that is durable at once."""
+
+        def moved(path: str) -> str:
+            return new + path[len(old) :] if f"{path}/".startswith(f"{old}/") else path
+
+        self.live = {moved(path): inode for path, inode in self.live.items()}
+        self.durable = {moved(path): inode for path, inode in self.durable.items()}
+        self.directories = set(map(moved, self.directories))
+        self.unsynced = [
+            NameChange(tuple((moved(path), inode) for path, inode in each.paths))
+            for each in self.unsynced
+        ]
+
     def confirm(self, which: Callable[[NameChange], bool], *, in_order: bool) -> None:
         """Make the selected changes durable; with `in_order` also all changes before them."""
         chosen = [at for at, change in enumerate(self.unsynced) if which(change)]

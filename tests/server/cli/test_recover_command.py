@@ -17,7 +17,6 @@ from net.observe.telemetry import SILENT
 from net.store.batch import Identity
 from net.store.store import Store
 from server.backups.succession import find_succession, predecessors, read_origin
-from server.configuration.config import ConfigError
 from server.configuration.preflight import preflight
 from server.destinations.catalogue import parse_name
 from server.directory.disaster_recovery import Places, finish, is_interrupted
@@ -168,12 +167,13 @@ def test_a_revision_may_stay(tmp_path: Path) -> None:
     assert keys(where)[1] == 3
 
 
-def test_a_journal_on_a_disk_of_its_own_is_kept_beside_it(tmp_path: Path) -> None:
+def test_a_journal_on_a_disk_of_its_own_is_kept_there(tmp_path: Path) -> None:
     where = lost(tmp_path / "d")
     os.rename(where / "journal", tmp_path / "w")
     told = trine("recover", str(where), f"--wal-dir={tmp_path / 'w'}", "--yes")
     assert (told.code, told.err) == (0, "")
-    assert len([each for each in tmp_path.iterdir() if each.name.startswith("w.before-")]) == 1
+    assert len(list(tmp_path.glob("w/before-recover-*/journal"))) == 1
+    assert not list(tmp_path.glob("w/*.seg"))
     assert keys(where)[0] == [b"/a", b"/b"]
 
 
@@ -186,7 +186,10 @@ def test_a_journal_whose_directory_cannot_move_is_kept_within_it(tmp_path: Path)
     told = trine("recover", str(where), f"--wal-dir={tmp_path / 'w'}", "--yes")
     assert (told.code, told.err) == (0, "")
     kept, found = sorted((tmp_path / "w").iterdir())
-    assert (sorted(each.name for each in kept.iterdir()), found.name) == (segments, "lost+found")
+    assert (sorted(each.name for each in kept.glob("journal/*")), found.name) == (
+        segments,
+        "lost+found",
+    )
     assert keys(where)[0] == [b"/a", b"/b"]
 
 
@@ -255,8 +258,7 @@ def test_a_move_that_was_interrupted_is_finished(
             break
         if is_interrupted(str(where)):
             interrupted += 1
-            with pytest.raises(ConfigError, match="a recovery of it was interrupted"):
-                preflight(configured(f"--data-dir={where}"))
+            preflight(configured(f"--data-dir={where}"))  # A start would finish it too.
             assert trine("recover", str(where)).code == 1
         assert trine("recover", str(where), "--yes").code == 0
         assert keys(where)[0] == [b"/a", b"/b"]

@@ -196,7 +196,7 @@ def test_a_restore_names_the_quota_that_it_needs_and_a_failure_to_keep_etcd_out(
 ) -> None:
     source = str(making.kine(tmp_path / "state.db"))
     assert "By default" not in trine("snapshot", "restore", source, f"--data-dir={tmp_path}/1").err
-    monkeypatch.setattr("server.cli.cautions.QUOTA_DEFAULT_BYTES", 999)
+    monkeypatch.setattr("server.restore.cautions.QUOTA_DEFAULT_BYTES", 999)
     without_room_for("member", monkeypatch)
     told = trine("snapshot", "restore", source, f"--data-dir={tmp_path}/2")
     assert told.code == 0

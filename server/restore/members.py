@@ -1,0 +1,134 @@
+"""Finds the members of a restored cluster, so that each machine finds the same ones by itself.
+
+The first of these lists counts that has this member:
+
+    1. `--members`
+    2. the old directory's member table
+    3. with tokens: the copy of the trust store, or else this member alone
+    4. the backup's member table, unless the flags list a member that it lacks
+    5. `--initial-cluster`
+
+Flags come last because they are seldom updated: under kubeadm the first member's list itself alone.
+Ids follow from peer URLs only, so they do not depend on the list that was used.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from core.model.members import Member, MemberRole
+from server.cluster.admin_client import ReachError, ask_whole
+from server.cluster.joining import listing_in, peer_place
+from server.configuration.clustering import KnownMember
+from server.configuration.config import Config
+from server.configuration.settings import flag_of
+from server.directory.identity import member_id
+from server.directory.restoring import Founders
+from server.http.control import RESTORE_HEADER
+from server.restore.errors import RestoreError
+from server.restore.old_data import OldData
+
+_ASK_S_MAX: Final = 3.0
+_GIVE_MEMBERS: Final = "give --members NAME=PEER-URL,... with all members of the restored cluster"
+
+
+class RunningPeer(NamedTuple):
+    """What another member answers on its peer port."""
+
+    url: str
+    cluster_id: int
+    members: tuple[KnownMember, ...]
+    restore_mark: str
+    """The mark of its setting `restore`, once its cluster serves; else ""."""
+
+
+def founders_of(
+    config: Config, old: OldData, given: Sequence[Member], in_backup: Sequence[Member]
+) -> tuple[Founders, str]:
+    """Return the members, and where their list comes from. Raises RestoreError and TrustError."""
+    own = _own(config, old)
+    if given:
+        found = _as_founders(config, given, own) or _by_name(config, given, own)
+        if found is None:
+            raise RestoreError(f"--members lacks this member, {own.name} at {own.peer_urls[0]}")
+        return found, "--members"
+    listed = [Member(0, each.name, each.peer_urls) for each in config.initial_cluster]
+    if found := _as_founders(config, old.members, own):
+        return found, "the old data"
+    trusted = list(_trusted(config))
+    if found := _as_founders(config, trusted, own):
+        return found, "the trust store"
+    is_current = config.trust is None and _urls(listed) <= _urls(in_backup)
+    if is_current and (found := _as_founders(config, in_backup, own)):
+        return found, "the backup"
+    if len(listed) > 1 and (found := _as_founders(config, listed, own)):
+        return found, "--initial-cluster"
+    if max(len(old.members), len(trusted), len(listed)) > 1 or config.initial_cluster_existing:
+        raise RestoreError(f"no list of members has {own.peer_urls[0]}: {_GIVE_MEMBERS}")
+    alone = _founder(config, own._replace(role=MemberRole.VOTER))
+    return Founders(alone, [alone]), "the settings"
+
+
+def known_members(config: Config, old: OldData) -> list[Member]:
+    """Return all members that the settings and the old directory name."""
+    listed = (Member(0, each.name, each.peer_urls) for each in config.initial_cluster)
+    return [*old.members, *_trusted(config), *listed]
+
+
+def running_peers(config: Config, members: Iterable[Member]) -> Iterator[RunningPeer]:
+    """Yield the others among these members that answer."""
+    for url in sorted(_urls(members) - {*config.advertise_peer}):
+        try:
+            reply = ask_whole(peer_place(config, url), "GET", "/members", timeout_s=_ASK_S_MAX)
+            cluster_id, listed = listing_in(reply)
+        except (ReachError, KeyError, TypeError, ValueError):
+            continue  # As it should be: it is stopped.
+        yield RunningPeer(url, cluster_id, listed, reply.headers.get(RESTORE_HEADER, ""))
+
+
+def _own(config: Config, old: OldData) -> Member:
+    """Return this member: as its settings say, and where they say nothing, as its old data does."""
+    own = Member(0, config.name, config.advertise_peer)
+    known = next((each for each in old.members if each.id == old.member_id), own)
+    if own.peer_urls == (flag_of("initial-advertise-peer-urls").default,):
+        own = own._replace(peer_urls=known.peer_urls or own.peer_urls)
+    if own.name == flag_of("name").default:
+        own = own._replace(name=known.name or own.name)
+    return own
+
+
+def _trusted(config: Config) -> Iterator[Member]:
+    if config.trust is not None and config.join_token is None:
+        from server.trust.member_files import MemberFiles  # Only a cluster with tokens loads it.
+
+        copy = MemberFiles.of(config.data_dir).copy()
+        yield from (Member(0, key.name, copy.urls[key.member]) for key in copy.keys if key.member)
+
+
+def _as_founders(config: Config, members: Sequence[Member], own: Member) -> Founders | None:
+    """Return a list as founders; None if it lacks this member. Those that never started go."""
+    founders = sorted(_founder(config, each) for each in members if each.is_started)
+    found = [each for each in founders if {*each.peer_urls} & {*own.peer_urls}]
+    if len(found) > 1 or len({each.id for each in founders}) < len(founders):
+        raise RestoreError(f"two members have the same peer URL: {_GIVE_MEMBERS}")
+    return Founders(found[0], founders) if found else None
+
+
+def _by_name(config: Config, members: Sequence[Member], own: Member) -> Founders | None:
+    """Find this member at a new address, if its settings name none."""
+    if config.advertise_peer != (flag_of("initial-advertise-peer-urls").default,):
+        return None
+    named = next((each for each in members if each.name == own.name), None)
+    return named and _as_founders(config, members, named)
+
+
+def _founder(config: Config, member: Member) -> Member:
+    # In k8s-dqlite's way roles change while members stop, and the leader assigns them anew.
+    role = MemberRole.STAND_BY if member.is_learner and not config.is_dqlites else MemberRole.VOTER
+    urls = tuple(sorted(member.peer_urls))
+    return Member(
+        member_id(urls, flag_of("initial-cluster-token").default), member.name, urls, (), role
+    )
+
+
+def _urls(members: Iterable[Member]) -> set[str]:
+    return {url for each in members for url in each.peer_urls}
