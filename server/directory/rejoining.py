@@ -72,12 +72,16 @@ class Rejoin:
     phase: Phase = Phase.CLEARS
     aside: str = ""
     """The folder for the old files, from MOVES_OLD on."""
+    has_consent: bool = False
+    """Whether an operator has given the old files up, so that no start tries them again."""
 
 
 def rejoin(where: Directory, wanted: Rejoin) -> None:
     """Make the next start run on new files beside the old ones. The member must have stopped."""
     before = _read_rejoin(where)
     has_lost = wanted.may_lose_writes or (before is not None and before.may_lose_writes)
+    if before is not None and before.has_consent:
+        wanted = evolve(wanted, has_consent=True)
     _record(where, evolve(wanted, may_lose_writes=has_lost, phase=Phase.CLEARS))
 
 
@@ -216,6 +220,7 @@ def _read_rejoin(where: Directory) -> Rejoin | None:
             fields["writes"] == "lost",
             Phase(fields["phase"]),
             str(fields[_MOVES_TO]),
+            fields.get("consent") == "given",
         )
     except (AttributeError, KeyError, TypeError, ValueError) as fault:
         raise RefusedToStartError(
@@ -231,6 +236,8 @@ def _record(where: Directory, now: Rejoin) -> Rejoin:
         "phase": now.phase,
         _MOVES_TO: now.aside,
     }
+    if now.has_consent:
+        more["consent"] = "given"
     write_text(plain_of(where.disk), where.data, REJOIN, text_of(now.joined, **more))
     return now
 

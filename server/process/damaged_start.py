@@ -9,7 +9,8 @@
 The member then runs on new files, beside the damaged ones, until a leader has accepted it and sent
 the data (`server.directory.rejoining`). Without a quorum of other voters it waits, and the damaged
 files stay where they are. A member without another voter refuses to start: no leader could ever
-accept it.
+accept it. Until the new files learn of the entry that names them, each start of the process tries
+the old files again: an operator may have completed a copy, or mounted the journal's disk.
 """
 
 from collections.abc import Sequence
@@ -20,7 +21,7 @@ from attrs import define, field
 from core.model.members import BrokenMemberError, from_rows
 from core.mvcc.loading import BrokenStateError
 from net.disk import drop_cached
-from net.journal import JournalDamaged
+from net.journal import HARD_STATE, JournalDamaged
 from net.journal.scan import segment_numbers, segment_path, survey
 from net.observe.telemetry import Logger
 from net.peers import known_members
@@ -34,7 +35,7 @@ from server.configuration.config import Config
 from server.directory import layout
 from server.directory.opening import Directory
 from server.directory.refusals import DamagedDirectoryError
-from server.directory.rejoining import Rejoin, rejoin
+from server.directory.rejoining import Phase, Rejoin, abandon, is_rejoining, rejoin, under_way
 from server.process.departures import Restart
 from server.process.peering import has_peers
 
@@ -50,6 +51,26 @@ class DamagedStarts:
     """A process rejoins only once: a disk that damages the new files too would fill with old
     folders."""
 
+    _known: Joined | None = field(default=None, init=False)
+    """The cluster as an earlier start found it out, perhaps from members that are down now."""
+
+    def reconsider(self, where: Directory) -> None:
+        """Drop a rejoin that no entry has confirmed, so that the start judges the old files anew.
+
+        Blocks. Raises OSError and RefusedToStartError.
+        """
+        if not is_rejoining(where):
+            return
+        lock = where.disk.lock(f"{where.data}/LOCK")
+        try:
+            found = under_way(where)
+            if found is not None and not _is_confirmed(found, where.for_rejoining()):
+                self.log.info("the cluster has not replaced the old files yet; trying them again")
+                self._known = found.joined
+                abandon(where)
+        finally:
+            lock.release()
+
     def restart_after(self, fault: Exception, config: Config, where: Directory) -> Restart | None:
         """Return how to rejoin if a start in `where` has failed for damage; None: refuse it.
 
@@ -61,7 +82,9 @@ class DamagedStarts:
             return None
         lock = where.disk.lock(f"{where.data}/{layout.LOCK}")
         try:
-            joined = _cluster_of(config, where) if is_damage(fault, where) else None
+            if not is_damage(fault, where):
+                return None
+            joined = _cluster_of(config, where) or self._known
         finally:
             lock.release()
         if joined is None or not _has_other_voter(joined):
@@ -94,6 +117,20 @@ def is_damage(fault: Exception, where: Directory) -> bool:
     return isinstance(fault, StoreError) and any(
         _has_bad_sector(where, each) or salvage.is_damaged(where.disk, each) for each in named
     )
+
+
+def _is_confirmed(found: Rejoin, new: Directory) -> bool:
+    """Whether an entry or an operator has chosen the new files, or they hold entries or a vote."""
+    if found.successor or found.has_consent or found.may_lose_writes or found.aside:
+        return True
+    disk = plain_of(new.disk)
+    if found.phase is Phase.CLEARS or not (disk.exists(new.data) and disk.exists(new.journal)):
+        return False
+    with closing(known_members.KnownMembers(disk, new.data)) as known:
+        if known.record.admitted_at:
+            return True
+    journal = survey(disk, new.journal)
+    return bool(journal.damage or journal.log.last_index or HARD_STATE in journal.latest)
 
 
 def _cluster_of(config: Config, where: Directory) -> Joined | None:

@@ -67,6 +67,7 @@ async def run_member(config: Config, log: Logger, ground: Platform | None = None
     platform = ground or OsPlatform()
     damaged = DamagedStarts(log)
     try:
+        damaged.reconsider(platform.directory(config))
         while True:
             where = platform.directory(config)
             settle_at_start(where, log)

@@ -124,7 +124,7 @@ def _follow(config: Config, where: Directory, old: OldData, peer: RunningPeer) -
         return  # It starts as any new member does.
     joined = Joined(peer.cluster_id, own.id, peer.members)
     if has_data:
-        rejoin(where, Rejoin(joined))
+        rejoin(where, Rejoin(joined, has_consent=True))
     else:
         remember(where.data, joined)
 

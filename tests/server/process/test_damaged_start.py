@@ -13,9 +13,10 @@ from core.apply.membership import reconfigure
 from core.model.members import MemberRole, rows
 from core.model.operations import MemberAdd
 from net.disk import RealDisk
-from net.journal import JournalDamaged
+from net.journal import HardState, Journal, JournalDamaged
 from net.journal.filler import written_bytes
 from net.observe.telemetry import SILENT
+from net.peers.known_members import KnownMembers
 from net.store.batch import Batch
 from net.store.connection import writer
 from net.store.errors import StoreDamaged
@@ -23,8 +24,9 @@ from net.store.installing import install
 from net.store.meta import STATE_NOTE
 from net.store.store import Store
 from server.configuration.clustering import Joined, KnownMember
-from server.directory.rejoining import resume
+from server.directory.rejoining import Rejoin, is_rejoining, rejoin, resume
 from server.process.damaged_start import DamagedStarts, is_damage
+from sim.fuzzers.journal_model import pack
 from tests.server.cluster.test_joining import telling
 from tests.support.configured import configured
 from tests.support.control_endpoint import serving_control
@@ -203,3 +205,35 @@ def test_a_process_rejoins_for_damage_only_once(tmp_path: Path) -> None:
     flip(tmp_path / "state-1.db", MARK)
     found = [starts.restart_after(fault_of(where), config(), where) for _ in range(2)]
     assert [each is None for each in found] == [False, True]
+
+
+@pytest.mark.parametrize(
+    "learned", ["nothing", "successor", "consent", "admission", "vote", "entry"]
+)
+def test_the_old_files_are_tried_again_until_the_new_ones_count(tmp_path: Path, learned) -> None:
+    where = directory(tmp_path)
+    rejoin(
+        where,
+        Rejoin(JOINED, successor=5 * (learned == "successor"), has_consent=learned == "consent"),
+    )
+    resume(where)
+    new, frames = (
+        where.for_rejoining(),
+        {"vote": [HardState(2, 2, 0).frame()], "entry": [pack(1, b"")]},
+    )
+    new.disk.make_directory(new.data)
+    with closing(Journal.open(new.disk, new.journal, segment_bytes=4_096)[0]) as journal:
+        journal.append(frames.get(learned, []))
+    with closing(KnownMembers(new.disk, new.data)) as known:
+        known.admit(9 * (learned == "admission"))
+    DamagedStarts(SILENT).reconsider(where)
+    assert is_rejoining(where) == os.path.exists(new.data) == (learned != "nothing")
+
+
+def test_files_that_are_still_damaged_need_no_second_answer_of_the_others(tmp_path: Path) -> None:
+    where, starts = stopped(tmp_path), DamagedStarts(SILENT)
+    flip(tmp_path / "state-1.db", 5_000)
+    rejoin(where, Rejoin(JOINED))
+    starts.reconsider(where)
+    starts.restart_after(fault_of(where), config(), where)(where, "")
+    assert resume(where).joined == JOINED
