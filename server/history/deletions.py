@@ -18,6 +18,7 @@ from server.history.changes import Change, Keys, Past
 from server.history.helm import before_uninstall, record_named, release_of
 from server.history.names import DEFINITIONS, NAMESPACES, Name
 from server.history.scopes import FLEETING, Scope
+from server.history.versions import unmarked
 from server.objects.envelope import encryption_of
 from server.objects.metadata import Metadata, metadata_of
 
@@ -219,6 +220,13 @@ class _Finder:
             self._begin_deletion(life, change.revision)
             if name is not None and name.resource in (NAMESPACES, DEFINITIONS):
                 self._terminating.add(name)
+            elif (
+                name
+                and name.resource == "persistentvolumes"
+                and (value := unmarked(change.value or b""))
+            ):
+                # Its last reclaim policy tells whether the data is still there.
+                life.version, life.metadata = change._replace(value=value), metadata_of(value)
             return
         if name is not None:
             self._terminating.discard(name)  # An undo may have cancelled its deletion.

@@ -32,6 +32,8 @@ _MUST_BE_READ: Final = ("services", "nodes", "pods", "persistentvolumeclaims", "
 _CLAIMS: Final = "persistentvolumeclaims"
 _BOUND_TO_THE_WORLD: Final = ("nodes", "pods", "jobs", _CLAIMS, "persistentvolumes")
 """Their specs record bindings and sizes that cannot go back."""
+_AUTOMANAGED: Final = b"kube-aggregator.kubernetes.io/automanaged"
+_UNREADABLE_LABELS: Final = "its labels are encrypted: revert it by its name, or --exclude it"
 _KEEP_THE_VOLUME: Final = "to keep its data whatever happens, set its volume's policy to Retain now"
 _BUILT_IN_ENCODINGS: Final = (Encoding.PROTOBUF, Encoding.ENCRYPTED)
 
@@ -150,6 +152,8 @@ class _Decision:
         """Apply all rules."""
         key, version = self._deleted.key, self._deleted.version
         name, live = self._layout.name_of(key), self._present.version(key)
+        if name and name.resource == "apiservices" and _AUTOMANAGED in self._deleted.value:
+            raise _NotRestoredError("kube-apiserver keeps it in line with its CRDs", Fate.LEFT_OUT)
         self.guards.append(self._present.unchanged(key))
         if self._deleted.replaces is not None:
             self._require_as_planned(self._deleted.replaces, live)
@@ -212,6 +216,16 @@ class _Decision:
                 self._write_instead(versions.reverted(old, live))
                 self.remarks.append("in place of the blank one that Kubernetes has made")
                 return
+        is_derived = name is None or name.resource in (
+            "replicasets",
+            "controllerrevisions",
+            "pods",
+            "ipaddresses",
+        )
+        if not is_derived and versions.content_of(old) != versions.content_of(live):
+            raise _NotRestoredError(
+                "it was made anew with other content: see trine revert, or --exclude it"
+            )
         raise _NotRestoredError("it was made anew, and is not overwritten", Fate.LEFT_OUT)
 
     def _require_as_planned(self, planned: Change, live: Change | None) -> None:
@@ -227,6 +241,8 @@ class _Decision:
 
     def _require_deletable(self, name: Name | None) -> None:
         live = self._present.metadata(self._deleted.key)
+        if self._deleted.is_guess:
+            raise _NotRestoredError(_UNREADABLE_LABELS)
         if name is None and live is not None and live.uid:
             raise _NotRestoredError("it is an object of Kubernetes: give its --etcd-prefix")
         if name is not None and (
@@ -243,6 +259,8 @@ class _Decision:
         old = self._deleted.value
         if name is None:
             return
+        if self._deleted.is_guess:
+            raise _NotRestoredError(_UNREADABLE_LABELS)
         if name.resource in _BOUND_TO_THE_WORLD:
             raise _NotRestoredError(
                 "its spec records what has happened outside the store: change it with kubectl",
@@ -259,6 +277,8 @@ class _Decision:
             now, "spec", "selector"
         ):
             raise _NotRestoredError("it was made anew with another selector, which cannot change")
+        if _scales_claims_away(was, now):
+            raise _NotRestoredError("with its old replicas it would delete claims: scale it first")
         served = [text_at(each, "name") for each in list_at(was, "spec", "versions")]
         if any(each not in served for each in list_at(now, "status", "storedVersions")):
             raise _NotRestoredError("objects are stored in a version that it lacked")
@@ -400,6 +420,14 @@ class _Decision:
 def _is_deleted_with_claim(volume: Tree | None) -> bool:
     policy = text_at(volume, "spec", "persistentVolumeReclaimPolicy")
     return policy == "Delete" and node_at(volume, "spec", "claimRef") is not None
+
+
+def _scales_claims_away(was: Tree | None, now: Tree | None) -> bool:
+    policy = text_at(was, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled")
+    old, new = node_at(was, "spec", "replicas"), node_at(now, "spec", "replicas")
+    is_fewer = isinstance(old, int) and isinstance(new, int) and old < new
+    is_shifted = node_at(was, "spec", "ordinals") != node_at(now, "spec", "ordinals")
+    return policy == "Delete" and (is_fewer or is_shifted)
 
 
 def _terminating(name: Name) -> str:

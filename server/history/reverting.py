@@ -35,11 +35,19 @@ def prepare_revert(
     *,
     choice: Choice = EVERYTHING,
     deletes_newer: bool = False,
+    until: Since | None = None,
 ) -> Undo:
-    """Return the plan; it writes nothing. Raises UndoError unless the state at `to` is known."""
+    """Return the plan; it writes nothing. Raises UndoError unless the state at `to` is known.
+
+    With `until` it covers only the keys that were written up to then.
+    """
     after, layout = _revision_of(to, past), scope.layout
     found, controlled = list[Deleted](), Counter[str]()
-    for old, new, _, _ in net_changes(past, scope.without_fleeting().keys, after):
+    keys = scope.without_fleeting().keys
+    if until is not None:
+        written = {each.key for each in past.changes(keys, after, until.revision_in(past))}
+        keys = keys._replace(is_wanted=written.__contains__)
+    for old, new, _, _ in net_changes(past, keys, after):
         is_there = new.value is not None and not is_terminating(new.value)
         ended = new.revision if new.value is None else 0
         each = Deleted(new.key, old, new.revision, ended=ended, replaces=new if is_there else None)
@@ -108,8 +116,6 @@ def _owners_of_claims(present: Present, cluster: Cluster) -> set[str]:
 def _why_left(deleted: Deleted, scope: Scope, keepers: set[str], *, deletes_newer: bool) -> str:
     if deleted.version is None and uid_of(deleted.value) in keepers:
         return "it is newer, but a claim and its data would go with it"
-    if deleted.is_guess and deleted.replaces is not None:
-        return "it is encrypted, so its labels cannot be read: revert it by its name"
     if deletes_newer or deleted.replaces is None:
         return ""
     if deleted.version is None:

@@ -141,6 +141,35 @@ def prepare(
     return Undo(scope, since, window, deletions, gap, steps, is_cut_short, reaches_too_far)
 
 
+def may_go_on(undo: Undo, past: Past) -> bool:
+    """Whether the deletion of the named object can take more with it after the plan was made."""
+    keys = [step.deleted.key for step in undo.having(Fate.RESTORE)]
+    is_object = undo.scope.layout.name_of(undo.scope.anchor or b"") is not None
+    return is_object and undo.window.last == past.last and undo.scope.anchor in keys
+
+
+def later_victims(undo: Undo, past: Past, last: int, choice: Choice) -> list[Deleted]:
+    """Return what the deletion of a plan has taken after it was made, up to a revision."""
+    known = {each.key: each for each in undo.deletions.deleted}
+    found = deletions_in(past, undo.scope, past.readable(undo.window.after), last).deleted
+    more = {one.key: one for one in found if one.key not in known and one.began > undo.window.last}
+    every = list((known | more).values()) if more else []
+    return [each for each in chosen(every, choice, undo.scope.layout) if each.key in more]
+
+
+def extended(
+    undo: Undo, more: list[Deleted], cluster: Cluster, keys_in_use: Collection[str]
+) -> Undo:
+    """Return a plan with more keys. It promises all that it did: the write decides again."""
+    old = {step.deleted.key: step for step in undo.steps}
+    present = Present(cluster, undo.scope.layout)
+    steps = plan([step.deleted for step in undo.steps] + more, present, keys_in_use)
+    deletions = undo.deletions._replace(deleted=undo.deletions.deleted + more)
+    return undo._replace(
+        steps=[old.get(one.deleted.key, one) for one in steps], deletions=deletions
+    )
+
+
 def deleted_just_before(past: Past, scope: Scope, window: Window) -> list[Deleted]:
     """Return what a namespace or definition lost in the minute before its last deletion."""
     if window.basis is not Basis.LAST_DELETION or not scope.keys.range_end:

@@ -39,8 +39,14 @@ def reverted(old: bytes, live: bytes) -> bytes | None:
 
 
 def revived(old: bytes, live: bytes) -> bytes | None:
-    """Return the version from before a deletion, to replace the terminating one."""
+    """Return the version from before a deletion, to replace the terminating one.
+
+    A volume or claim keeps its spec: its policy may have been set to Retain meanwhile.
+    """
     edits = _next_generation(live)
+    is_storage = node_at(head_of(live), "kind") in ("PersistentVolume", "PersistentVolumeClaim")
+    if is_storage and content_of(old) != content_of(live):
+        edits["spec"] = CopyFrom(live)
     return edited(old, edits) if edits else old
 
 

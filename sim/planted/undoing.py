@@ -21,14 +21,14 @@ def _always(_present: Present, _of: object) -> Compare:
     return Compare(CompareResult.GREATER, CompareTarget.MOD, b"-", b"", -1)
 
 
-@found_by("undo", UNDOING)
+@found_by("undo", UNDOING, seed=5)
 def undo_trusts_its_reads() -> Generator[None]:
     """An undo writes a key that was absent when it looked, whatever has happened since."""
     with swapped(Present, "unchanged", _always):
         yield
 
 
-@found_by("undo", UNDOING, budget=10)
+@found_by("undo", UNDOING, seed=16, budget=10)
 def undo_races_with_the_allocator() -> Generator[None]:
     """An undo restores a Service whose address was given out after it looked."""
     with swapped(Present, "nothing_allocated", _always):
@@ -47,7 +47,7 @@ def undo_takes_the_last_version() -> Generator[None]:
         yield
 
 
-@found_by("undo", UNDOING, seed=4)
+@found_by("undo", UNDOING, seed=6)
 def undo_goes_by_key() -> Generator[None]:
     """An undo comes to objects before their owners and namespaces, and leaves them out."""
 
@@ -58,7 +58,7 @@ def undo_goes_by_key() -> Generator[None]:
         yield
 
 
-@found_by("undo", UNDOING, seed=3)
+@found_by("undo", UNDOING, seed=4, budget=10)
 def undo_restores_under_retired_keys() -> Generator[None]:
     """An undo restores a Secret that kube-apiserver can no longer decrypt."""
 

@@ -25,9 +25,10 @@ from server.history import collector
 from server.history.batches import TooLargeError, batch_of, split
 from server.history.changes import Past
 from server.history.choosing import Choice, parse_selector
+from server.history.deletions import Deleted
 from server.history.planning import Fate
 from server.history.restoring import Means, Outcome, broken_promises, restore
-from server.history.undoing import Undo, carry_out
+from server.history.undoing import Undo, carry_out, extended, later_victims, may_go_on
 from server.output import say, tell
 
 CHECK_S: Final = 30
@@ -144,11 +145,16 @@ class Execution:
         self._current = current
         self._cluster = current.cluster
         self._options = options
+        self._follows_cascade = False
 
     def run(self, past: Past, doubt: str) -> None:
         """Carry it out; exit with 1 unless all is well. A `doubt` says why --yes is not enough."""
         is_batched = bool(self._steps) and self._announce_steps()
         is_in_danger = self._announce_danger(past)
+        is_open = self._options["until"] is None and self._options["until_revision"] is None
+        self._follows_cascade = (
+            self._command == "undo" and is_open and may_go_on(self._planned, past)
+        )
         is_well = True
         if self._options["dry_run"]:
             say("Nothing was written.")
@@ -181,7 +187,7 @@ class Execution:
         except CallError as fault:
             if not fault.is_unimplemented:
                 self._refuse(f"the store refuses the plan: {fault.details or fault}")
-            cause = "Since a member is etcd or an older release"
+            cause = "Since a member is etcd, runs an older release, or has not been reached"
         if cause and any(step.change.value is None for step in self._steps):
             self._refuse(
                 "only a plan that is written as one step deletes: leave out --delete-newer"
@@ -261,6 +267,8 @@ class Execution:
             with ExitStack() as lease:
                 if takes_lease:
                     lease.enter_context(self._lease_taken())
+                planned = self._catch_up()
+                told.planned = len(self._steps)
                 patience = self._patience(lease)
                 means = Means(
                     cluster.write_batch if is_batched else None, lambda: next(patience, False)
@@ -285,6 +293,25 @@ class Execution:
             max(revisions, default=0),
         )
         self._log(told)
+
+    def _later_victims(self, last: int | None = None) -> list[Deleted]:
+        if not self._follows_cascade:
+            return []
+        planned, choice = self._planned, choice_of(self._options)
+        return self._current.read(
+            planned.scope, lambda past: later_victims(planned, past, last or past.last, choice)
+        )[1]
+
+    def _catch_up(self) -> Undo:
+        """Return the plan with what the same deletion has taken since it was printed."""
+        if more := self._later_victims():
+            say(f"The deletion went on after the plan: adding {counted(len(more), 'key')}.")
+            self._planned = extended(
+                self._planned, more, self._cluster, self._options["keys_in_use"]
+            )
+            self._steps = self._planned.having(Fate.RESTORE)
+            print_omissions(self._planned, "their controllers make new ones")
+        return self._planned
 
     @contextmanager
     def _lease_taken(self) -> Generator[None]:
@@ -353,6 +380,12 @@ class Execution:
             )
             _count_down("checking", after_s)
         broken = broken_promises(self.outcomes, self._cluster, self._layout)
+        # A controller that has begun a cascade finishes it, though the deletion is cancelled.
+        was_gone = all(step.deleted.ended for step in self._steps)
+        written = min((each.revision for each in self.outcomes if each.revision), default=None)
+        missed = self._later_victims(written if was_gone else None)
+        broken |= {each.key: "deleted after the plan" for each in missed}
+        count += len(missed)
         for key, what in broken.items():
             say(safe(f"{what}: {self._layout.label_of(key)}"))
         say(f"Checked: {count - len(broken):,} of {count:,} {self._done} are there.")

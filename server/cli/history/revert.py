@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import click
+from click.core import ParameterSource
 
 from server.cli.history.execution import (
     Execution,
@@ -23,6 +24,17 @@ from server.history.reverting import prepare_revert
 from server.history.undoing import Undo
 from server.output import say
 
+_REPEATED: Final = (
+    "namespace",
+    "release",
+    "etcd_prefix",
+    "endpoints",
+    "cacert",
+    "cert",
+    "key",
+    "backup_dir",
+    "config_file",
+)
 _WHAT: Final = """\b
 WHAT is named as for kubectl, or is a key:
   deploy/web -n shop --to 14:03    -n shop --to "10m ago"    /app/ --prefix --to-revision 412
@@ -34,6 +46,7 @@ The exit code is 1 if something is refused or does not stay, or if there is noth
 @moment_options(
     "to", 'The time to go back to, such as "10m ago" or 14:03.', "the revision to go back to"
 )
+@moment_options("until", "Only what was written up to this time.", "the last revision that counts")
 @click.option("--delete-newer", is_flag=True, help="Delete what did not exist then.")
 @plan_options
 @naming_options
@@ -64,6 +77,7 @@ def revert(**options: Any) -> None:
                 options["keys_in_use"],
                 choice=choice,
                 deletes_newer=options["delete_newer"],
+                until=current.moment("until"),
             ),
         )
         after = planned.window.after
@@ -122,10 +136,13 @@ def _print_plan(planned: Undo, past: Past) -> None:
 def _way_back(written: Sequence[Outcome], options: Mapping[str, Any]) -> str:
     words: list[str] = ["trine", "revert", *options["words"]]
     words += [f"--{name}" for name in ("prefix", "plain") if options[name]]
-    words += [f"--{name}={options[name]}" for name in ("namespace", "release") if options[name]]
-    if options["etcd_prefix"] != "/registry":
-        words.append(f"--etcd-prefix={options['etcd_prefix']}")
-    words.append(f"--to-revision={min(each.revision for each in written) - 1}")
-    if any(each.step.deleted.ended for each in written):
+    words += [f"--key-in-use={name}" for name in options["keys_in_use"]]
+    context = click.get_current_context()
+    for name in _REPEATED:
+        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
+            words.append(f"--{name.replace('_', '-')}={options[name]}")
+    revisions = [each.revision for each in written]
+    words += [f"--to-revision={min(revisions) - 1}", f"--until-revision={max(revisions)}"]
+    if options["delete_newer"] or any(each.step.deleted.ended for each in written):
         words.append("--delete-newer")
     return shlex.join(words)

@@ -208,6 +208,33 @@ def test_the_records_of_helm_are_as_before_the_uninstall(store, is_encrypted, is
     assert store.contents()[f"{RECORD}2"] == before[f"{RECORD}2"]
 
 
+@pytest.mark.parametrize("is_gone", [False, True])
+def test_a_volume_keeps_the_policy_that_it_got_while_terminating(store, is_gone):
+    volume = "persistentvolumes/v"
+    for policy, marks in (("Delete", {}), ("Delete", MARKED), ("Retain", MARKED)):
+        store.create(
+            volume, spec := {"persistentVolumeReclaimPolicy": policy, "claimRef": {}}, **marks
+        )
+    if is_gone:
+        store.delete(volume)
+    store.undo(volume)
+    assert json.loads(store.contents()[volume]) == json.loads(value(volume, spec))
+
+
+def test_a_password_that_was_made_anew_is_no_success(store):
+    store.put(SECRET, encrypted("one", "old"))
+    store.delete(SECRET)
+    store.put(SECRET, encrypted("one", "new"))
+    assert store.undo(SECRET)[0].startswith(f"refused {SECRET}: it was made anew with other")
+
+
+def test_the_api_service_of_a_definition_is_left_to_kube_apiserver(store):
+    api = "apiservices/v1.example.com"
+    store.create(api, labels={"kube-aggregator.kubernetes.io/automanaged": "true"})
+    store.delete(CRD, api)
+    assert restored(store, "/registry/", Since(1)) == [CRD]
+
+
 def test_of_several_deletions_the_newest_counts(store):
     for password in ("leaked", "current"):
         store.put(SECRET, encrypted("one", password))

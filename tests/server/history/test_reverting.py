@@ -74,6 +74,13 @@ def test_newer_objects_are_deleted_only_if_asked_and_never_past_a_finalizer_or_w
     assert store.contents() == before
 
 
+def test_a_statefulset_is_not_scaled_down_if_that_deletes_claims(store):
+    policy = {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}
+    for replicas in (1, 3):
+        store.create("statefulsets/shop/db", {"replicas": replicas, **policy})
+    assert lines(planned(store, 3))[0].endswith("it would delete claims: scale it first")
+
+
 def test_real_objects_keep_every_field_that_is_not_edited():
     readable = [each.value for each in corpus().values() if tree_of(each.value)]
     assert len(readable) > 5

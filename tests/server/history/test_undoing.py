@@ -413,7 +413,12 @@ def test_whatever_was_stored_a_plan_is_written_as_printed_and_only_over_deletion
     assert kept.items() <= store.contents().items()
     there = set(before)
     for each in written:
-        assert (LAYOUT.label_of(each.key), each.value) in steps
+        label = LAYOUT.label_of(each.key)
+        if (label, each.value) not in steps:  # Storage keeps its last spec.
+            assert label in (CLAIM, VOLUME)
+            marked = [v for k, v in steps if k == label and v and is_json(v) and b"deletion" in v]
+            assert json.loads(each.value)["spec"] in [json.loads(one)["spec"] for one in marked]
+            assert b"deletionTimestamp" not in each.value
         if each.value.startswith(b"{") and each.value.endswith(b"}") and is_json(each.value):
             metadata = json.loads(each.value)["metadata"]
             assert "deletionTimestamp" not in metadata

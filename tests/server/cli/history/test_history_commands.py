@@ -134,7 +134,26 @@ def test_a_revert_prints_the_command_that_takes_it_back(client):
     assert (told.code, values()) == (0, good)
     assert '  /r/changed\n    value: "bad" -> "good"\n' in told.out
     way_back = told.out.partition("To take this back: trine ")[2].split()
-    assert (client(*way_back, "-y").code, values()) == (0, bad)
+    assert f"--endpoints={client.endpoints}" in way_back
+    client.put("/r/later", b"stays")
+    assert (client(*way_back, "-y").code, values()) == (0, bad | {b"/r/later": b"stays"})
+
+
+def test_what_a_deletion_takes_while_the_question_is_open_comes_back_too(client):
+    space, settings = "namespaces/going", "configmaps/going/settings"
+    client.put(space, value(space))
+    client.put(settings, value(settings))
+    client.put(space, value(space, **MARKED))
+    words = "undo", space, "--controllers-restarted", "--check-after=0"
+    line = [*kv_commands.TRINE, *words, f"--endpoints={client.endpoints}"]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as undo:
+        assert undo.stdout.readline().startswith("Undo the deletion")
+        client.delete(settings)
+        assert "Checked: 2 of 2" in undo.communicate("y\n", timeout=60)[0]
+    assert (undo.returncode, key(settings) in client.contents("/registry/configmaps/going/")) == (
+        0,
+        True,
+    )
 
 
 def test_a_plan_beyond_a_limit_writes_nothing(client):
