@@ -288,6 +288,7 @@ def _expire(state: State, command: LeaseExpire, term: int) -> Applied:
 def _compact(state: State, command: Compact) -> Applied:
     if command.revision > state.revision and awaits_revision(state):
         raise_revision(state, command.revision)
+        facts: tuple[Fact, ...]
         facts = CompactedTo(command.revision), *manage(state, [delete(AWAITED)])[2]
         return Applied(CompactAnswer(state.revision), (), facts)
     failure = compact(state, command.revision)

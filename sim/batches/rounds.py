@@ -82,6 +82,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "peers": Part(1, 20, ("net/peers/",)),
     "transfers": Part(3, 90, ("net/peers/s", "net/store/installing", "net/store/seal")),
     "undo": Part(0.8, 90, ("server/history/",)),
+    "switches": Part(2, 200, ("server/directory/", "server/move/moving_in", "core/mvcc/raising")),
     "batches": Part(0.3, 13, ("core/apply/batches", "core/apply/packs")),
     "dials": Part(0.4, 8, ("net/peers/dial",)),
     "greetings": Part(1.5, 25, (*_GREETING, "core/cluster/removal")),

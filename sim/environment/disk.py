@@ -78,6 +78,8 @@ class DiskFaults:
     """Probability and maximum of a delay that is added to `SimDisk.delay_ms`. No call blocks."""
     copies_on_write: bool = False
     """Whether overwriting needs free space too, as on btrfs and ZFS."""
+    full_from: int | None = None
+    """From this operation on no file grows."""
 
 
 class SimFile:
@@ -396,6 +398,8 @@ class SimDisk:
 
     def fitting_bytes(self, size_bytes: int, wanted_bytes: int) -> int:
         """Return the size up to which a file can grow."""
+        if self.faults.full_from is not None and self.operations >= self.faults.full_from:
+            return min(size_bytes, wanted_bytes)
         capacity = self.faults.capacity_bytes
         if capacity is None or wanted_bytes <= size_bytes:
             return wanted_bytes

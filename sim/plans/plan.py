@@ -25,7 +25,7 @@ FUZZERS: Final = (
     "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog", "scans",
     "forms", "api", "limits", "configurations", "sending", "forwards", "scenes",
     "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",
-    "undo", "batches",
+    "undo", "batches", "switches",
 )  # fmt: skip
 """The modules of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"

@@ -33,6 +33,7 @@ from sim.planted.rotting import ROTTING
 from sim.planted.sharing import SHARING
 from sim.planted.small_parts import SMALL_PARTS
 from sim.planted.stalling import STALLING
+from sim.planted.switching import SWITCHING
 from sim.planted.undoing import UNDOING
 from sim.planted.watching import WATCHING
 from sim.planted.writing import WRITING
@@ -42,7 +43,7 @@ _GROUPS: Final = (
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
-    ARCHIVING, BATCHING, LIMITING, UNDOING,
+    ARCHIVING, BATCHING, LIMITING, UNDOING, SWITCHING,
 )  # fmt: skip
 
 _TWICE: Final = (

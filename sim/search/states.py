@@ -137,7 +137,7 @@ class Node(NamedTuple):
         """Return this member with other facts about a peer in memory."""
         if contact == self.contacts[peer]:
             return self
-        return Node(*self[:4], replaced(self.contacts, peer, contact), *self[5:])
+        return Node._make((*self[:4], replaced(self.contacts, peer, contact), *self[5:]))
 
     def with_known(self, peer: int, known: Known) -> "Node":
         """Return this member with other durable facts about a peer."""

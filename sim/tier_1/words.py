@@ -19,6 +19,7 @@ from core.model.answers import (
     AlarmAnswer,
     Answer,
     AuthStatusAnswer,
+    BatchAnswer,
     CompactAnswer,
     DeleteAnswer,
     Done,
@@ -95,7 +96,7 @@ def told(answer: Answer) -> Result:
             return AdminDone(revision, (("members", len(members)),))
         case AlarmAnswer(revision, alarms):
             return AdminDone(revision, (("alarms", len(alarms)),))
-        case Done(revision) | AuthStatusAnswer(revision):
+        case Done(revision) | AuthStatusAnswer(revision) | BatchAnswer(revision):
             return AdminDone(revision)
         case TokenAnswer(revision) | NamesAnswer(revision) | RoleAnswer(revision):
             return AdminDone(revision)

@@ -12,29 +12,29 @@ from typing import cast
 import apsw
 from attrs import define, evolve, field
 
-from core.model.members import MemberRole, rows
+from core.model.members import MemberRole
 from net.backup.snapshot import restore
-from net.observe.metrics import Metrics
-from net.observe.telemetry import SILENT
 from net.pb import rpc_pb2 as pb
 from net.peers.consent import Consent
 from net.peers.greeter import Greeter
 from net.raft.replicator import Entry
-from net.store.batch import Batch, Identity, Meta
+from net.store.batch import Identity, Meta
 from net.store.connection import Database
 from net.store.encrypted_file import MAGIC
-from net.store.store import Store
-from server.directory.opening import Directory, Opened, open_member
+from server.directory.disaster_recovery import BACKUP, rebuild
+from server.directory.layout import stamp_of
+from server.directory.opening import Directory, Opened
+from server.directory.settling import settle
 from sim.client_wire.connections import WireEndpoint
 from sim.client_wire.words import MAINTENANCE
-from sim.consensus.engines import founders, node_config
+from sim.consensus.engines import founders
 from sim.consensus.raft_checker import RaftChecker
 from sim.environment.vfs import SimVfs
 from sim.environment.wires import Wires
 from sim.plans.plan import Options
 from sim.tier_2.log import CommonLog
 from sim.tier_2.machine import SUFFIXES, Machine
-from sim.tier_2.platform import DATA
+from sim.tier_2.platform import DATA, collecting_nothing
 
 _SNAPSHOT = "snapshot"
 _FOLDER = f"{DATA}/"
@@ -246,7 +246,7 @@ class Directories2:
             self._begin_anew(facts.index)
 
     def recover(self, member: int) -> None:
-        """Found a new cluster of one member, as `trine recover` does on a real directory."""
+        """Found a new cluster of one member with the code of `trine recover`."""
         machine = self.machines[member]
         if not machine.is_folded:
             return
@@ -255,33 +255,18 @@ class Directories2:
         try:
             where = Directory(machine.disk, DATA, JOURNAL, vfs=vfs.vfs_name, reserve_bytes=0)
             where = where.with_keys(machine.traits.keys.keyring(machine.world, "recover"))
-            config = node_config(self.options, member + 1, 1)
-            opened = open_member(where, config, Metrics(), SILENT, identity=identity)
-            driver = opened.driver
-            driver.flush_now(driver.node.now_ms)
-            size_bytes = driver.store.backup(_SNAPSHOT).size_bytes
-            opened.close()
-            snapshot = where.disk.open(_SNAPSHOT).read(0, size_bytes)
-        finally:
-            vfs.unregister()
-        facts = self._restored(machine, snapshot, identity)
-        vfs = SimVfs(f"recovered-{member}", machine.disk, Random(member))
-        try:
-            store = Store.open(machine.disk, DATA, generation=1, vfs=vfs.vfs_name)
             own = founders(member + 1)[member]._replace(role=int(MemberRole.VOTER))
-            store.write(
-                Batch(
-                    index=facts.index,
-                    term=facts.term,
-                    revision=facts.revision,
-                    compact_revision=facts.compact_revision,
-                    members=rows({own.id: own}, ()),
-                )
-            )
-            store.checkpoint(truncate=True)
-            store.close()
+            settle(where)
+            with collecting_nothing():
+                facts = rebuild(
+                    where, own, cluster_id=identity.cluster_id, bump_revision=0,
+                    mark_compacted=False, stamp=stamp_of(0),
+                )  # fmt: skip
         finally:
             vfs.unregister()
+        # The operator deletes the old files, as the command advises.
+        files = machine.files().items()
+        machine.change_files({path: data for path, data in files if BACKUP not in path})
         self.cluster_id = identity.cluster_id
         for spare in self.machines[self.options.members :]:
             spare.traits.identity = Identity(self.cluster_id, spare.number + 1)

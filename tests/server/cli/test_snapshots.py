@@ -120,9 +120,8 @@ def test_restore_begins_a_cluster_far_above_the_old_revisions(tmp_path: Path) ->
     told = trine("snapshot", "restore", str(path), f"--data-dir={target}")
     assert (told.code, told.out) == (0, f"Restored {path} to {target}, revision 1000000002\n")
     assert (target / "member").is_file()
-    certificates, again = told.err.splitlines()
+    (again,) = told.err.splitlines()
     assert "restored before, on other machines, the revision may go back" in again
-    assert f"trine-certs, copy that folder into {target} before the start" in certificates
     with closing(Store.open(RealDisk(), str(target), generation=1)) as store:
         facts = store.meta
     member = member_id(["http://localhost:2380"], "etcd-cluster")
