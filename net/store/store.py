@@ -190,7 +190,7 @@ class Store:
         """
         path = files.state_path(directory, generation)
         if not disk.exists(path):
-            raise StoreMissing(f"{path} is missing: restore a snapshot into a new directory")
+            raise StoreMissing(f"{path} is missing: restore a backup with trine restore")
         sealed = moved.seal_again(disk, path, state) if vfs is None else 0
         with disk_errors(path):
             database = connection.writer(path, vfs=vfs)
@@ -757,7 +757,7 @@ class Store:
         if found < due and not self._found_wal:
             raise StoreCutShort(
                 f"{self.path} is cut short: {found} bytes of {due}; "
-                "run trine check, then restore a snapshot"
+                "run trine check, then trine restore"
             )
 
     def _checkpointer(self, *, truncate: bool) -> Database:

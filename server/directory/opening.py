@@ -417,7 +417,7 @@ def _check_format(where: Directory) -> None:
         if _OTHER_FORMAT.match(text):
             raise RefusedToStartError(
                 f"{path} says {text.strip()!r}; this build reads format {FORMAT}: "
-                "use the build that wrote it, or restore a snapshot into a new directory"
+                "use the build that wrote it, or restore a backup with trine restore"
             )
         if text not in ("", FORMAT_TEXT):
             raise DamagedDirectoryError(
@@ -491,8 +491,8 @@ def _check_journal_covers_store(journal: Journal, store: Store) -> None:
             f"INV-LOG-COVERS-STATE: the store is at index {index}, the journal holds "
             f"{journal.first_index} to {journal.last_index}: the journal was deleted or has lost "
             "records, or one of the two is an old copy. If the member ran with another --wal-dir, "
-            "give that one, and see that its disk is mounted; else restore a snapshot into a new "
-            "directory"
+            "give that one, and see that its disk is mounted; else restore a backup with "
+            "trine restore"
         )
 
 
@@ -572,7 +572,7 @@ def _load(store: Store) -> tuple[State, list[int]]:
             return _read(store)
     except BrokenStateError as error:
         raise RefusedToStartError(
-            f"{store.path} is inconsistent: {error}; run trine check, then restore a snapshot"
+            f"{store.path} is inconsistent: {error}; run trine check, then trine restore"
         ) from error
 
 
