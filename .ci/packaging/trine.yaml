@@ -18,5 +18,5 @@ quota-auto-disarm: true
 backup-schedule: "0 */6 * * *"
 backup-dir: /var/backups/trine
 backup-retention: 28
-# All changes between them, for a restore to any second: trine backup fetch --at 14:03 FILE
+# All changes between them, for a restore to any second: trine restore --at 14:03
 backup-changes: 10s

@@ -1,4 +1,4 @@
-"""The Debian package under systemd, by the commands of INSTALL and OPERATIONS."""
+"""The Debian package under systemd, by the commands of INSTALL and RESTORE."""
 
 import json
 from base64 import b64decode
@@ -96,7 +96,8 @@ def test_the_documented_restore_keeps_tls_and_client_authentication(guest):
 
     guest.run(f"{AS_ADMIN} etcdctl put hello later")
     before = revision()
-    guest.run(blocks("Backup and restore", "OPERATIONS")[0])
+    (block,) = blocks("A single member", "RESTORE")
+    guest.run(block.replace("trine restore", "echo y | trine restore"))
     assert value(guest, "hello") == "world"
     assert revision() > before
     assert_demands_a_certificate(guest)
