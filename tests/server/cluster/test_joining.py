@@ -23,7 +23,7 @@ from server.configuration.documents import listed
 from tests.support.configured import configured
 from tests.support.control_endpoint import Answer, serving_control
 
-OLD = KnownMember(0xA1, "a", ("http://10.0.0.1:1",), ("http://c:1",))
+OLD = KnownMember(0xA1, "a", ("http://127.0.0.2:1",), ("http://c:1",))
 NEW = KnownMember(0xC3, "", ("http://127.0.0.1:9",), is_learner=True)
 
 
@@ -94,7 +94,7 @@ def test_a_member_that_was_not_added_is_told_how() -> None:
     with serving_control(telling(OLD)) as at, pytest.raises(JoinError) as told:
         find(existing(at.url))
     assert str(told.value) == (
-        "the cluster does not know http://127.0.0.1:9 (it knows http://10.0.0.1:1): add it "
+        "the cluster does not know http://127.0.0.1:9 (it knows http://127.0.0.2:1): add it "
         "first: etcdctl member add new --peer-urls=http://127.0.0.1:9"
     )
 
@@ -188,7 +188,7 @@ def test_a_file_of_that_name_that_says_nothing_is_told(tmp_path: Path, text: str
 
 
 def test_a_member_that_lost_its_disk_comes_back_with_the_list_of_its_first_start() -> None:
-    later = KnownMember(0xD4, "d", ("http://10.0.0.4:1",))
+    later = KnownMember(0xD4, "d", ("http://127.0.0.4:1",))
     table = rows(OLD, attrs.evolve(NEW, name="new"), later)
     table[1]["isNamed"] = True
     with serving_control(lambda *_: (200, table, {"X-Etcd-Cluster-ID": "cc"})) as at:
