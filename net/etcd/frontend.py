@@ -33,6 +33,7 @@ class Frontend:
         self._port = port
         self._handle = handle
         services.gate.is_learner = maintenance.is_learner
+        services.gate.awaits_vote = maintenance.awaits_vote
         services.gate.awaits_revision = awaits_revision(driver.node.state)
 
     def begin_turn(self, now_ms: int) -> None:
@@ -75,6 +76,7 @@ class Frontend:
         """Pass on a change of leader, members or users."""
         services, node = self._services, self._node
         services.gate.is_learner = self._maintenance.is_learner
+        services.gate.awaits_vote = self._maintenance.awaits_vote
         services.gate.misses_leader = node.misses_leader
         services.gate.awaits_revision = awaits_revision(node.state)
         services.users.credentials = self._auth.credentials if node.state.auth.enabled else None

@@ -1,15 +1,20 @@
 """Refuses the requests that this member cannot serve in its present condition."""
 
+from typing import Final
+
 from attrs import define
 
 from core.model.errors import NO_LEADER, NOT_FOR_LEARNERS, STOPPED, Failure
 from net.etcd.calls import AnyStream
 from net.pb.rpcs import Rpc
 
+HEALTH_KEY: Final = b"health"
+"""`etcdctl endpoint health` reads this key, and rollouts stop the next member once that passes."""
+
 
 @define
 class Gate:
-    """Independent reasons to refuse a request before it is parsed."""
+    """Independent reasons to refuse a request."""
 
     is_leaving: bool = False
     """The member shuts down, and opens no endless stream."""
@@ -20,6 +25,8 @@ class Gate:
     """No leader is known, so requests with `hasleader` metadata fail at once."""
     awaits_revision: bool = False
     """The cluster was restored, and has no revision yet: see `core.mvcc.raising`."""
+    awaits_vote: bool = False
+    """The member serves, but is not ready: a linearizable read of `HEALTH_KEY` fails."""
 
     def refusal_of(self, rpc: Rpc, stream: AnyStream) -> Failure | None:
         """Return the error for a new request; None if it may start."""

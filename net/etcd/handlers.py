@@ -22,6 +22,7 @@ from core.events.watch_types import WatchCreate
 from core.model import checks
 from core.model.errors import (
     INTERNAL,
+    NO_LEADER,
     NOT_FOR_LEARNERS,
     TOO_MANY_OPS,
     UNKNOWN_ALARM,
@@ -50,7 +51,7 @@ from net.etcd.calls import (
     WatchCall,
 )
 from net.etcd.fast_decode import decode_put, decode_txn
-from net.etcd.gate import Gate
+from net.etcd.gate import HEALTH_KEY, Gate
 from net.etcd.open_calls import Intake, OpenCalls
 from net.observe.metrics import Metrics, RpcMetrics
 from net.pb import decode, rpc_pb2 as pb
@@ -129,6 +130,9 @@ def range_keys(services: Context, method: Method, call: Call, message: bytes) ->
         return
     if services.gate.is_learner and not query.serializable:
         call.fail(NOT_FOR_LEARNERS)
+        return
+    if services.gate.awaits_vote and query.key == HEALTH_KEY and not query.serializable:
+        call.fail(NO_LEADER)  # Clients know this error, and try again.
         return
     services.metrics.range_total += 1
     services.inputs.append(QueryReceived(call, query))

@@ -231,10 +231,16 @@ class Maintenance:
         node = self._driver.node
         return node.membership.refuses_as_learner(node.state)
 
+    @property
+    def awaits_vote(self) -> bool:
+        """Whether this member is meant to vote and does not yet, so that health checks fail."""
+        node = self._driver.node
+        return node.membership.awaits_vote(node.state)
+
     def took_turn(self, io: Io) -> None:
         """Handle what a driver turn changed: transfers, damage, and this member's removal."""
         self.leadership.took_turn(io)
-        self.health.set_serving(self._driver.disk_delay.state.is_ready)
+        self.health.set_serving(self._driver.disk_delay.state.is_ready and not self.awaits_vote)
         self.repair.mind()
         node = self._driver.node
         if not self._is_removed and node.membership.is_removed(node.state):

@@ -102,7 +102,8 @@ class Services:
         While auth is enabled that holds for those whose user `user_of` names.
         """
         gate = self.gate
-        return not (gate.is_learner or gate.misses_leader or gate.refusal or gate.awaits_revision)
+        awaits = gate.awaits_revision or gate.awaits_vote
+        return not (gate.is_learner or gate.misses_leader or gate.refusal or awaits)
 
     def user_of(self, connection: AnyConnection, head: Head[Method]) -> Identity | None:
         """Return the user of requests with these headers; None if `request` has to see them."""

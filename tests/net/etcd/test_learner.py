@@ -7,10 +7,10 @@ import pytest
 from google.protobuf.message import Message
 
 from core.events.inputs import Linked
-from core.model.errors import NOT_FOR_LEARNERS, TIMED_OUT_TRANSFER
+from core.model.errors import NO_LEADER, NOT_FOR_LEARNERS, TIMED_OUT_TRANSFER
 from core.model.members import MemberRole
 from core.mvcc.state import drop_member, put_member
-from net.pb import rpc_pb2 as pb
+from net.pb import health_pb2, rpc_pb2 as pb
 from tests.support.grpc_world import (
     CLUSTER,
     KEEPALIVE,
@@ -115,3 +115,18 @@ def test_a_member_that_is_removed_ends_once(world: GrpcWorld) -> None:
     world.tick()
     world.tick()
     assert ended == [1]
+
+
+def test_a_joining_member_serves_but_is_healthy_only_with_its_vote(world: GrpcWorld) -> None:
+    client, health = world.connect(), health_pb2.HealthCheckResponse
+    for role, status, read in (
+        (MemberRole.JOINING, health.NOT_SERVING, NO_LEADER),
+        (MemberRole.VOTER, health.SERVING, (0, "")),
+    ):
+        put_member(world.inner.node.state, MEMBER._replace(role=role))
+        world.tick()
+        heard = client.ask("/grpc.health.v1.Health/Check", health_pb2.HealthCheckRequest())
+        assert heard.messages() == [health(status=status).SerializeToString()]
+        assert client.ask(KV + "Range", pb.RangeRequest(key=b"health")).status == read
+        for other in (pb.RangeRequest(key=b"a"), pb.RangeRequest(key=b"health", serializable=True)):
+            assert client.ask(KV + "Range", other).status == (0, "")
