@@ -96,7 +96,7 @@ class PrefixQuotas:
         account.refused += 1
         self.refusals += 1
         self.refused_prefix = _printable(account.prefix)
-        return _failure(account, "has reached", account.room_bytes, self._shared_limit())
+        return _failure(account, "has reached", self.limits, self._shared_limit())
 
     def refusal_of_all(self, sizes: Sequence[WriteSize]) -> Failure | None:
         """Return the error if a limit would refuse one of these writes, done one by one."""
@@ -111,7 +111,7 @@ class PrefixQuotas:
             if size is not None and _grows(was, size):
                 shared_bytes = shared_limit(live_bytes, self._config.quota_bytes)
                 if (full := self._full(cell, shared_bytes, added)) is not None:
-                    return _failure(full, "would pass", full.room_bytes - added[full], shared_bytes)
+                    return _failure(full, "would pass", self.limits, shared_bytes)
             written[key] = size
             grown_bytes = _held_bytes(key, size) - _held_bytes(key, was)
             live_bytes += grown_bytes
@@ -298,10 +298,10 @@ def _is_outdated(state: State, txn: Txn) -> bool:
     return False
 
 
-def _failure(account: Account, verb: str, room_bytes: int, shared_bytes: int) -> Failure:
-    """Return the error for an account's own limit; if that leaves room, for the shared one."""
+def _failure(account: Account, verb: str, limits: Limits, shared_bytes: int) -> Failure:
+    """Return the error for an account's own limit, or for the shared one if that is lower."""
     prefix = _printable(account.prefix)
-    if room_bytes <= 0:
+    if account.limit_bytes < shared_bytes or not limits.is_sharing(account.resource):
         rest = (
             f"{size_text(account.limit_bytes)}: delete objects below it, or raise the limit: "
             f"trine quota set {_quoted(prefix)} SIZE"

@@ -32,6 +32,8 @@ class LimitUse(NamedTuple):
     """False if it comes from this member's flags."""
     refused: int
     """Writes that this member has refused for it."""
+    is_lowered: bool = False
+    """Whether `limit_bytes` is the limit that resources share near the quota, not `size`."""
 
 
 class Report(NamedTuple):

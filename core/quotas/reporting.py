@@ -32,8 +32,9 @@ def report_of(
             uses.append(_use(account, limit, (yield from _count(account, rows))))
     if shared_bytes < UNLIMITED_BYTES:
         for at, use in enumerate(uses):
-            if (own := accounts.resources.get(use.prefix)) and limits.is_sharing(own.resource):
-                uses[at] = use._replace(limit_bytes=max(1, min(use.limit_bytes, shared_bytes)))
+            own = accounts.resources.get(use.prefix)
+            if own and limits.is_sharing(own.resource) and shared_bytes <= use.limit_bytes:
+                uses[at] = use._replace(limit_bytes=max(1, shared_bytes), is_lowered=True)
             if not next(rows) % SLICE_ROWS:
                 yield
     others = yield from _count(accounts.others, rows)

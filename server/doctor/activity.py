@@ -44,6 +44,8 @@ class Limit(NamedTuple):
     limit_bytes: int
     refused: int = 0
     """Writes that the examining member has refused for it since its start."""
+    is_lowered: bool = False
+    """Whether all resources together have lowered it, so that a higher setting has no effect."""
 
 
 class Rewritten(NamedTuple):

@@ -34,6 +34,8 @@ OLD_VERSIONS_MAX: Final = 100_000
 HISTORY_PERCENT_MAX: Final = 25
 KEPT_HISTORY_S: Final = 600
 """kube-apiserver compacts every 5 minutes what is 5 minutes old."""
+FORCED_COMPACTIONS_MAX: Final = 10
+"""Each frees a seventh of the history, so at this number less than `KEPT_HISTORY_S` is kept."""
 LIMIT_FINDINGS_MAX: Final = 5
 ENTRIES_BEHIND_MAX: Final = 1_000
 DISK_SPARE_BYTES: Final = 256 << 20
@@ -237,6 +239,18 @@ def _history(facts: Facts) -> Iterator[Finding]:
     )  # fmt: skip
 
 
+def _churn(facts: Facts) -> Iterator[Finding]:
+    count = sum(each.recent.forced_compactions for each in facts.reports)
+    if count >= FORCED_COMPACTIONS_MAX:
+        yield Finding(
+            "warning", "churn",
+            f"The quota forced {count:,} compactions {_LATELY}: history is short, so slow "
+            "watchers must list again, and an undo needs the archive.",
+            "`trine top --sort bytes` shows who writes most. Stop that client, or raise "
+            "`--quota-backend-bytes` on every member.",
+        )  # fmt: skip
+
+
 def _limits(facts: Facts) -> Iterator[Finding]:
     for limit in facts.activity.limits[:LIMIT_FINDINGS_MAX] if facts.activity else ():
         share = percent(limit.used_bytes, limit.limit_bytes)
@@ -247,6 +261,9 @@ def _limits(facts: Facts) -> Iterator[Finding]:
             "critical" if share >= 100 else "warning", "limit",
             f"{name} has reached its limit of {size}: new keys there are refused." if share >= 100
             else f"{name} uses {share} % of its limit of {size}. At 100 % new keys are refused.",
+            "The limit is lowered, since all objects together nearly fill the quota. Delete some "
+            "(see `trine top --namespaces`), or raise `--quota-backend-bytes` on every member."
+            if limit.is_lowered else
             "`trine top` shows who writes there. Stop that client and delete what it made, or "
             "raise the limit with `trine quota set`.",
         )  # fmt: skip
@@ -631,6 +648,7 @@ _CLUSTER_RULES: Final = (
     _directories,
     _quota,
     _history,
+    _churn,
     _limits,
     _rewrites,
     _backups,

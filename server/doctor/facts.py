@@ -44,6 +44,8 @@ class Recent(NamedTuple):
     watchers_stay_behind: bool = False
     """Whether some watcher was behind at each sample of the last minute."""
     archive_gaps: int = 0
+    forced_compactions: int = 0
+    """Those that it asked for to stay within the quota."""
 
 
 class Refused(NamedTuple):

@@ -31,6 +31,7 @@ class Sample(NamedTuple):
     syncs: tuple[int, ...] = ()
     """The buckets of the histogram of journal syncs."""
     archive_gaps: int = 0
+    forced_compactions: int = 0
 
     @property
     def compact_revision(self) -> int:
@@ -64,6 +65,7 @@ class History:
             leader_changes=now.leader_changes - first.leader_changes,
             backup_failures=now.backup_failures - first.backup_failures,
             archive_gaps=now.archive_gaps - first.archive_gaps,
+            forced_compactions=now.forced_compactions - first.forced_compactions,
             compaction_keeps_up=compactions > 1 and now.compact_revision >= first.revision,
             watchers_stay_behind=all(s.slow_watchers for s in samples[-_MINUTE_SAMPLES - 1 :]),
         )

@@ -182,4 +182,10 @@ def _named(prefix: bytes, row: Row, writers: tuple[str, ...]) -> Row:
 
 
 def _limit(use: LimitUse) -> Limit:
-    return Limit(printable_bytes(use.prefix), use.count.live_bytes, use.limit_bytes, use.refused)
+    return Limit(
+        printable_bytes(use.prefix),
+        use.count.live_bytes,
+        use.limit_bytes,
+        use.refused,
+        use.is_lowered,
+    )

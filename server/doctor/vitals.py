@@ -56,6 +56,7 @@ class Instruments:
             leader_changes=metrics.leader_changes_seen_total,
             backup_failures=metrics.backup_failures_total,
             archive_gaps=metrics.archive_gaps_total,
+            forced_compactions=node.room.compactions,
             syncs=tuple(metrics.wal_fsync_us.counts),
         )
 

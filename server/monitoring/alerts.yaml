@@ -143,7 +143,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.prefix }} in {{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit. At 100% new keys are refused.'
-          description: trine top shows who writes there. Stop that client and delete what it made, or raise the limit with trine quota set.
+          description: trine top shows who writes there. Stop that client and delete what it made, or raise the limit as trine doctor says.
 
       - alert: TrineCompactionLag
         expr: |

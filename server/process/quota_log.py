@@ -23,7 +23,7 @@ class QuotaLog:
             log.warn_every(
                 REPEAT_MS,
                 "a prefix has reached its limit, so new keys below it are refused: find the writer "
-                "with trine top, and delete keys or raise the limit with trine quota set",
+                "with trine top, and delete keys, or raise the limit as trine doctor says",
                 prefix=quotas.refused_prefix,
                 refused=quotas.refusals,
             )

@@ -220,8 +220,8 @@ def test_resources_that_grow_together_leave_room_for_leases_nodes_and_deletions(
     node = flooded([b"r%d" % each for each in range(count)], (("", "40%"), *own))
     assert 160_000 <= node.state.resident_bytes <= 180_000
     assert "objects fill 80% of the quota" in verdict(node, Put(b"/registry/r0/shop/x")).text
-    assert {use.limit_bytes for use in settled(node).limits} == {
-        180_000 - node.state.resident_bytes
+    assert {(use.limit_bytes, use.is_lowered) for use in settled(node).limits} == {
+        (180_000 - node.state.resident_bytes, True)
     }
     for key in (b"leases/kube-system/a", b"minions/a", b"secrets/shop/small", b"r0/shop/0"):
         assert verdict(node, Put(b"/registry/" + key, bytes(1_000))) is None
@@ -235,3 +235,10 @@ def test_resources_that_grow_together_leave_room_for_leases_nodes_and_deletions(
 def test_a_resource_without_a_limit_is_not_refused_near_the_quota(sizes):
     node = flooded([b"jobs"], sizes)
     assert (node.state.index.key_count, node.state.resident_bytes > 170_000) == (150, True)
+
+
+def test_a_resource_above_both_of_its_limits_is_not_told_to_raise_its_own() -> None:
+    node = flooded([b"jobs"], (("", "40%"),))
+    assert "trine quota set" in verdict(node, Put(b"/registry/jobs/shop/x")).text
+    apply(node, Put(b"filler", bytes(85_000)))
+    assert "raise --quota-backend-bytes" in verdict(node, Put(b"/registry/jobs/shop/x")).text

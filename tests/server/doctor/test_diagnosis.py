@@ -69,6 +69,10 @@ SICK = [
      cluster(activity=active(limits=(Limit("/a/", 80, 100),)))),
     ("critical limit", "A prefix has reached its limit",
      cluster(activity=active(limits=(Limit("/a/", 100, 100), Limit("/b/", 9, 9))).without_names())),
+    ("critical limit", "or raise `--quota-backend-bytes`",
+     cluster(activity=active(limits=(Limit("/a/", 100, 50, is_lowered=True),)))),
+    ("warning churn", "The quota forced 10 compactions",
+     cluster(*(member(name, recent=Recent(forced_compactions=5)) for name in "ab"))),
     ("note rewrites", "One key in /a/ is rewritten 50 times a second by loop: 5.7 MiB",
      cluster(activity=active(rewritten=(Rewritten("/a/", 50, 10_000, "loop"),)))),
     ("warning rewrites", "One key is rewritten 50 times a second: 600.0 MiB",
@@ -227,6 +231,13 @@ def test_compaction_keeps_up_at_the_pace_of_kube_apiserver(behind_s: int, keeps_
     assert history.recent(history.hour[-1]) == Recent(900, compaction_keeps_up=keeps_up)
     page = Document.of(status_page(cluster(), list(history.day)).body.decode())
     assert next(page.all("figure")).text == "Requests a second 1peak 124 h agonow"
+
+
+def test_forced_compactions_count_for_a_quarter_of_an_hour() -> None:
+    history = History(Sample(0))
+    history.add(Sample(100, forced_compactions=35))
+    found = (history.recent(Sample(at_s, forced_compactions=36)) for at_s in (900, 901))
+    assert [each.forced_compactions for each in found] == [36, 1]
 
 
 def test_the_p99_is_of_the_syncs_between_two_samples() -> None:
