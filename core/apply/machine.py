@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, get_args
 
 from core.apply.auth import AuthChanged, TokenIssued, apply_auth_change, log_in
-from core.apply.batches import apply_batch
+from core.apply.batches import apply_batch, record_batch
 from core.apply.management import manage, revoke_removed
 from core.apply.membership import publish, reconfigure
 from core.apply.txn import check_put_against, delete_range, put, run
@@ -121,7 +121,9 @@ def apply(
     """
     if state.alarms or state.auth.enabled:
         if refused := refusal_in_log(state, command):
-            return Applied(refused)
+            is_batch = type(plain(command)) is WriteBatch
+            noted = record_batch(state, index, has_written=False) if is_batch else ()
+            return Applied(refused, (), noted)
         command = plain(command)
     # A class pattern costs several times as much (hot path).
     if isinstance(command, Txn):
@@ -132,7 +134,8 @@ def apply(
         case DeleteRange():
             return apply_delete_range(state, command)
         case WriteBatch():
-            return Applied(*apply_batch(state, command))
+            answer, changes = apply_batch(state, command)
+            return Applied(answer, changes, record_batch(state, index, has_written=bool(changes)))
         case LeaseGrant():
             return _grant(state, command, index)
         case LeaseRevoke():

@@ -145,7 +145,8 @@ class Applier:
 
 def by_revision(batch: Applied) -> list[Applied]:
     """Return an effect for each revision of a write batch: the store numbers rows within each."""
-    return [Applied(batch.answer, (change,)) for change in batch.changes] or [batch]
+    earlier = [Applied(batch.answer, (change,)) for change in batch.changes[:-1]]
+    return [*earlier, batch._replace(changes=batch.changes[-1:])]
 
 
 def _allowed(

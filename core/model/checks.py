@@ -99,7 +99,7 @@ def check_txn(txn: Txn, ops_max: int) -> Failure | None:
 
 def check_batch(batch: WriteBatch) -> Failure | None:
     """Refuse a write batch that is too large, has an empty key, or a write that is not plain."""
-    guards, writes = batch
+    guards, writes = batch.guards, batch.writes
     parts: tuple[Compare | Put | DeleteRange, ...] = (*guards, *writes)
     if (
         len(writes) > BATCH_WRITES_MAX

@@ -87,7 +87,7 @@ LONG_ENTRY_KIND = 65
 """A capability, not a command: a member that reads this kind accepts entries above
 `PACK_BYTES_MAX`."""
 BATCH_KIND = 66
-"""A write batch, laid out as a transaction without `failure`."""
+"""A write batch, laid out as a transaction without `failure`, and then `admitted_revision`."""
 NEWEST_KIND = BATCH_KIND
 """The newest kind of command that this build reads. Members tell it each other: no kind enters the
 log before all of them read it."""
@@ -242,10 +242,10 @@ def _body(command: Command) -> tuple[int, bytes]:
             raise AssertionError("INV-CODEC-EXACT: puts and txns have one form, that of `encode`")
         case DeleteRange():
             return _DELETE_KIND, b"".join(_delete_fields(command))
-        case WriteBatch(guards, writes):
+        case WriteBatch(guards, writes, admitted_revision):
             parts: list[bytes] = []
             _append_txn(parts, Txn(guards, writes, ()))
-            return BATCH_KIND, b"".join(parts)
+            return BATCH_KIND, b"".join([*parts, _I64.pack(admitted_revision)])
         case LeaseGrant():
             return _GRANT_KIND, _TWO_I64.pack(command.id, command.ttl_s)
         case LeaseRevoke():
@@ -479,7 +479,8 @@ def _read_batch(reader: _Reader) -> WriteBatch:
     writes = tuple(op for op in success if isinstance(op, (Put, DeleteRange)))
     if failure or len(writes) != len(success):
         raise ValueError("a write batch has only puts and deletions")
-    return WriteBatch(guards, writes)
+    (admitted_revision,) = reader.fields(_I64)
+    return WriteBatch(guards, writes, admitted_revision)
 
 
 def _read_compare(reader: _Reader) -> Compare:

@@ -137,6 +137,8 @@ class WriteBatch(NamedTuple):
 
     guards: tuple[Compare, ...]
     writes: tuple[Put | DeleteRange, ...]
+    admitted_revision: int = 0
+    """The revision at which its proposer found room for it; 0 if that was not checked."""
 
 
 class Compact(NamedTuple):

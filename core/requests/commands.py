@@ -208,6 +208,10 @@ class Commands:
         bare = command.command if type(command) is AuthenticatedCommand else command
         if type(bare) is WriteBatch:
             failure = self._admit_batch(bare)
+            batch = bare._replace(admitted_revision=self._node.state.revision)
+            command = (
+                command._replace(command=batch) if type(command) is AuthenticatedCommand else batch
+            )
         elif not is_harmless(bare):
             node = self._node
             if self.admission.postpones_write(token, command, node.now_ms):

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from attrs import Factory, define, field, frozen
 
 from core.apply.agreement import Finding, Mark
+from core.apply.batches import has_batch_after
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.cluster.conduct import (
     Conduct,
@@ -50,7 +51,7 @@ from core.cluster.strangers import (
 )
 from core.events.inputs import Greeted, StatesDiffer
 from core.management.commands import MANAGEMENT_KIND
-from core.model.codec import NEWEST_KIND
+from core.model.codec import BATCH_KIND, NEWEST_KIND
 from net.event_loop.driver import Driver
 from net.event_loop.driver_io import DriverInput
 from net.peers.consent import Consent
@@ -494,6 +495,8 @@ class Greeter:
         if state.auth.is_used and hello.reads < NEWEST_AUTH_KIND:
             return Verdict.TOO_OLD
         if state.management.is_used and hello.reads < MANAGEMENT_KIND:
+            return Verdict.TOO_OLD
+        if hello.reads < BATCH_KIND and has_batch_after(state, (claim or _UNKNOWN).applied_index):
             return Verdict.TOO_OLD
         met = self.acquaintances.met(hello.sender)
         is_overtaken = met != challenge.met and (

@@ -38,6 +38,7 @@ class BatchesFuzzer(CoreFuzzer):
         self._watched: dict[WatchStream, int] = {}
         """How many of `_changes` each watcher is past."""
         self._peer_reads = 0
+        self._written_batches = 0
         members = (ops.MemberAdd(each, (f"p{each}",), client_urls=("c",)) for each in (ME, _PEER))
         self.apply(*members, ops.LeaseGrant(_LEASE, 60))
         self._greet()
@@ -80,12 +81,13 @@ class BatchesFuzzer(CoreFuzzer):
             same("beside an older member", answers_in(effects), {"client": errors.BATCH_TOO_EARLY})
             return
         (proposal,) = only(Propose, effects)
+        before = self._written_batches
         if self.odds(0.3):
             self._write()
         if self.odds(0.1):
             self.fail(proposal.sequence)
             return
-        due = self._expect(batch)
+        due = self._expect(batch) if self._written_batches == before else errors.TOO_MANY_REQUESTS
         same("INV-BATCH-ATOMIC", answers_in(self.commit(proposal.payload)), {"client": due})
         self._compare()
 
@@ -131,8 +133,9 @@ class BatchesFuzzer(CoreFuzzer):
         same("INV-BATCH-ATOMIC: revision", self.state.revision, len(self._changes) + 1)
         same("changes that are not the first of their revision", dict(self.state.subs), {})
 
-    def _expect(self, batch: ops.WriteBatch) -> Answer:
-        """Do a batch on a copy of the model, and keep the copy if all of it succeeds."""
+    def _expect(self, command: ops.WriteBatch | ops.Put) -> Answer:
+        """Do a command on a copy of the model, and keep the copy if all of it succeeds."""
+        batch = ops.WriteBatch((), (command,)) if isinstance(command, ops.Put) else command
         live, changes = dict(self._live), list(self._changes)
         guards = enumerate(batch.guards)
         if failed := tuple(at for at, each in guards if each != self._guard(each.key)):
@@ -147,13 +150,14 @@ class BatchesFuzzer(CoreFuzzer):
             elif live.pop(write.key, None) is None:
                 return errors.KEY_NOT_FOUND
         self._live, self._changes = live, changes
+        self._written_batches += batch is command and bool(batch.writes)
         return BatchAnswer(len(changes) + 1)
 
     def _pack(self) -> list[ops.WriteBatch | ops.Put]:
         """Return commands of other members, which the model has then done."""
         pack = [self._batch() if self.odds(0.4) else self._put() for _ in range(self.pick(1, 2, 4))]
         for each in pack:
-            self._expect(ops.WriteBatch((), (each,)) if isinstance(each, ops.Put) else each)
+            self._expect(each)
         return pack
 
     def _batch(self) -> ops.WriteBatch:

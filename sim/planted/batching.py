@@ -62,3 +62,14 @@ def batches_reach_older_members() -> Generator[None]:
     """A member proposes a write batch that a member of 0.2.0 cannot read."""
     with swapped(commands, "BATCH_KIND", LONG_ENTRY_KIND):
         yield
+
+
+@found_by("batches", BATCHING, budget=12)
+def batches_share_the_same_room() -> Generator[None]:
+    """Write batches of two members are both written, although each was admitted alone."""
+
+    def never(_state: State, _batch: WriteBatch) -> bool:
+        return False
+
+    with swapped(batches, "is_overtaken", never):
+        yield

@@ -103,6 +103,16 @@ def test_batches_are_unimplemented_until_the_last_member_is_upgraded(tmp_path, e
         restart(old, released)
         assert (len(hashes), cluster.hashes()) == (1, hashes)
 
+        restart(old, members.CHECKOUT)
+        old.stop()
+        with connected(ACCESS, new.endpoint) as link:
+            write_batch(link, creation_of(objects(1)))  # Its guard fails, but it is in the log.
+        old.checkout = released
+        old.start(wait=False)
+        until(lambda: "needs a newer release" in old.log_text(), "the member is not refused")
+        restart(old, members.CHECKOUT)
+        assert cluster.hashes() == hashes
+
 
 def longest_put_s(member, ended):
     longest_s = 0
@@ -123,7 +133,7 @@ def peak_mib(member):
 def measured(cluster, count):
     """Write objects through a follower, in full batches; return the seconds, and a member's MiB."""
     puts, ended, leader = objects(count), Event(), cluster.leader()
-    most = BATCH_BYTES_MAX // sum(part_bytes(each) for (each,) in creation_of(puts[:1]))
+    most = BATCH_BYTES_MAX // sum(part_bytes(each) for (each,) in creation_of(puts[:1])[:2])
     term, before_mib = cluster.status(leader)["term"], max(map(peak_mib, cluster.members))
     with ThreadPoolExecutor() as pool, connected(ACCESS, cluster.followers()[0].endpoint) as link:
         pause, began_s = pool.submit(longest_put_s, leader, ended), time.monotonic()

@@ -6,6 +6,7 @@ import attrs
 import pytest
 
 from core.apply import txn as transactions
+from core.apply.batches import has_batch_after
 from core.auth.commands import (
     AuthDisable,
     AuthEnable,
@@ -410,3 +411,20 @@ def test_a_batch_is_not_written_if_its_user_has_ceased_to_be_root() -> None:
     assert asked(world, Recheck(world.signed("ann", WriteBatch((), pods(2))))) == PROPOSED
     world.others(world.signed("root", UserRevokeRole("ann", "root")))
     assert (world.commit(), world.node.state.revision) == (errors.PERMISSION_REFUSED, 1)
+
+
+def test_batches_of_two_members_do_not_pass_the_quota_together() -> None:
+    world, writes = World(config=ALONE), pods(80)
+    batch = Recheck(WriteBatch((), writes[:40]))
+    assert asked(world, batch) == PROPOSED
+    world.others(WriteBatch((), writes[40:], admitted_revision=1))
+    assert (world.commit(), world.proposals) == (errors.TOO_MANY_REQUESTS, [])
+    assert "has no room for" in asked(world, batch).text
+
+
+@pytest.mark.parametrize("before", [Put(b"k"), Put(b"other"), AlarmSet(1, 2, True)])
+def test_the_index_of_a_batch_is_recorded_whether_it_is_written_or_not(before) -> None:
+    world = World(before, config=ALONE)
+    world.others(WriteBatch((), (DeleteRange(b"k"),)))
+    state = world.node.state
+    assert [has_batch_after(state, state.applied_index - lag) for lag in (0, 1)] == [False, True]

@@ -13,6 +13,7 @@ import pytest
 from attrs import define, field
 
 from core.apply.agreement import Agreement, Mark
+from core.apply.batches import INDEX_SETTING
 from core.auth.command_codec import NEWEST_AUTH_KIND
 from core.auth.users import Auth
 from core.cluster.conduct import Conduct, Step
@@ -20,7 +21,8 @@ from core.cluster.disputes import Matter
 from core.cluster.incarnations import Claim, LastSeen, Verdict
 from core.events.inputs import Greeted, StatesDiffer
 from core.management.database import Management
-from core.model.codec import NEWEST_KIND, encode, encode_pack
+from core.management.tables import Setting
+from core.model.codec import LONG_ENTRY_KIND, NEWEST_KIND, encode, encode_pack
 from core.model.members import Member
 from core.model.operations import Command, Noop, Put
 from net.event_loop.driver import Driver
@@ -147,6 +149,18 @@ def test_a_release_without_the_management_database_is_refused_once_it_is_used() 
     one.driver.node.state.management = Management(is_used=True)
     verdicts = [one.judge(2, two.claim(1), reads) for reads in (NEWEST_AUTH_KIND, NEWEST_KIND)]
     assert verdicts == [Verdict.TOO_OLD, Verdict.COUNTS]
+
+
+def test_a_release_without_write_batches_is_refused_while_it_must_still_apply_one() -> None:
+    world = MeshWorld(2)
+    one, two = (greets(world, each, NAMED[each], applied(each, NAMED)).greeter for each in (1, 2))
+    state, level = one.driver.node.state, two.claim(1)
+    rows = {INDEX_SETTING: Setting(INDEX_SETTING, str(state.applied_index))}
+    state.management = Management({"settings": rows}, is_used=True)
+    behind = level._replace(applied_index=state.applied_index - 1)
+    greetings = (behind, LONG_ENTRY_KIND), (level, LONG_ENTRY_KIND), (behind, NEWEST_KIND)
+    verdicts = [one.judge(2, *each) for each in greetings]
+    assert verdicts == [Verdict.TOO_OLD, Verdict.COUNTS, Verdict.COUNTS]
 
 
 def matters(told: Told) -> dict[int, Matter]:
