@@ -23,7 +23,7 @@ from net.backup.dbctl import DbctlBackup
 from net.backup.etcd_source import DATABASE, EtcdFile
 from net.backup.opening import open_source, verified
 from net.backup.protection import advertised_protection
-from net.backup.source import COUNTER_MAX, Source
+from net.backup.source import BUMP_REVISION as BUMP_REVISION, COUNTER_MAX, Source
 from net.disk import Disk, RealDisk
 from net.store import connection, files, meta, schema, seal
 from net.store.batch import ChangeRow, Identity, Meta, Note, signed
@@ -31,7 +31,6 @@ from net.store.encrypted_disk import vfs_of
 from net.store.errors import StoreError, disk_errors
 from net.store.installing import install as install
 
-BUMP_REVISION = 1_000_000_000
 _INSERT_CHANGE = "INSERT INTO change VALUES(?,?,?,?,?,?,?,?,?,?)"
 
 

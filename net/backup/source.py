@@ -9,6 +9,8 @@ from net.store.batch import ChangeRow, Note
 from net.store.errors import StoreError
 
 NO_NOTES: Mapping[str, Note] = MappingProxyType({})
+BUMP_REVISION: Final = 1_000_000_000
+"""By default a restore raises the revision of its source by so much."""
 COUNTER_MAX: Final = 1 << 62
 """A revision, version, index or term above this is damage. Each must go on counting in an int64."""
 

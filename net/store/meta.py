@@ -106,6 +106,8 @@ def read(database: Database) -> Meta:
         if name.startswith(_NOTE) and isinstance(value, (int, str, bytes))
     }
     path = database.path
+    if not stored:  # Up to 0.2.0 a restore wrote its store in the final place.
+        raise StoreError(f"{path} is empty, as after an interrupted restore: run trine restore")
     chain_hash = stored.get("chain_hash")
     if not isinstance(chain_hash, bytes):
         raise StoreError(f"{path} has no chain_hash in its table meta: see trine check")

@@ -16,7 +16,7 @@ from typing import Final
 
 from attrs import asdict, frozen
 
-from net.backup.snapshot import BUMP_REVISION
+from net.backup.source import BUMP_REVISION
 from net.store.errors import StoreError
 from server.configuration.atomic_files import replace_file
 

@@ -61,7 +61,7 @@ class DamagedStarts:
         """
         if not is_rejoining(where):
             return
-        lock = where.disk.lock(f"{where.data}/LOCK")
+        lock = where.disk.lock(f"{where.data}/{layout.LOCK}")
         try:
             found = under_way(where)
             if found is not None and not _is_confirmed(found, where.for_rejoining()):

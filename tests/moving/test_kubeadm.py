@@ -62,8 +62,7 @@ def test_kubeadm_gets_its_copy_and_its_rollback_overwrites_nothing(
         copy_like_kubeadm(data, copy)
         write(member, Random(3), 5)
         hashed = hash_of(member.endpoint)
-    refusal = "both member and proxy" if is_taken_over else "not a directory"
-    with pytest.raises(NotReadyError, match=refusal):
+    with pytest.raises(NotReadyError, match="not a directory"):
         old.start()
     with pytest.raises(OSError, match="00-no-rollback"):
         roll_back_like_kubeadm(copy, data)

@@ -34,7 +34,9 @@ TOOK_OVER = "took over the data of etcd; its files are unchanged, and locked whi
 def files(directory: Path) -> dict[str, str]:
     """The hash of every file below a directory."""
     found = (path for path in directory.rglob("*") if path.is_file())
-    return {str(path): sha256(path.read_bytes()).hexdigest() for path in found}
+    return {
+        str(path.relative_to(directory)): sha256(path.read_bytes()).hexdigest() for path in found
+    }
 
 
 def ids(member: Member) -> tuple[int, int, list[tuple[int, str]]]:
@@ -67,13 +69,15 @@ def test_a_killed_etcd_is_taken_over_with_its_ids_and_its_files_stay(
         with running(etcd(binary, copy)) as beside:
             theirs = at_endpoint(beside.endpoint, compacted)
             assert not difference(theirs, at_endpoint(new.endpoint, compacted))
-        locked = subprocess.run(["flock", "-n", data / "member/snap/db", "true"], check=False)
+        (aside,) = data.glob("before-takeover-*")
+        assert (data / "member").is_file()  # So a job that copies member/snap/db fails.
+        locked = subprocess.run(["flock", "-n", aside / "member/snap/db", "true"], check=False)
         assert locked.returncode == 1
         write(new, Random(5), 50)
         hashed = hash_of(new.endpoint)
     with running(new):
         assert hash_of(new.endpoint) == hashed
-    assert files(data / "member") == before
+    assert files(aside / "member") == before
     (told,) = new.log_lines(TOOK_OVER)
     assert told["member"] == f"{known[1]:x}"
 
@@ -85,9 +89,11 @@ def test_an_etcd_that_ran_again_since_is_not_passed_over(binary: Path, tmp_path:
         write(old, Random(4), 5)
     with running(new):
         pass
+    (data / "member").unlink()
+    next(data.glob("before-takeover-*/member")).rename(data / "member")
     with running(old):
         write(old, Random(5), 5)
-    with pytest.raises(NotReadyError, match="so there are two histories"):
+    with pytest.raises(NotReadyError, match="etcd was started in this directory"):
         new.start()
 
 

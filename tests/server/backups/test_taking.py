@@ -169,7 +169,7 @@ def restored(order, name, tmp_path, monkeypatch, at_s):
     """Restore a backup at a given time; return the order for backups of the new cluster."""
     directory = tmp_path / f"restored-{at_s}"
     with monkeypatch.context() as patch:
-        patch.setattr("server.cli.snapshots.time.time", lambda: at_s)
+        patch.setattr("server.restore.new_directory.time.time", lambda: at_s)
         told = trine(
             "snapshot", "restore", f"{order.location.path}/{name}", f"--data-dir={directory}"
         )

@@ -9,6 +9,8 @@ import pytest
 from core.model.members import Member
 from net.backup import etcd_snapshot
 from net.disk import RealDisk
+from net.store.errors import StoreError
+from net.store.seal import lay_out
 from server.backups.succession import Succession, predecessors
 from server.configuration.finding import member_settings
 from server.destinations.catalogue import BackupFile
@@ -115,3 +117,12 @@ def test_a_second_restore_from_one_cluster_continues_the_first_unless_that_runs_
     assert predecessors(0xC, notes, backups) == {0xA, 0xB}
     assert predecessors(0xB, notes, backups) == {0xA}
     assert predecessors(0xC, notes, [*backups, BackupFile(45, 45, 0xB, "", 0)]) == {0xA}
+
+
+def test_it_replaces_what_an_interrupted_restore_of_an_earlier_release_left(data) -> None:
+    os.mkdir("half")
+    lay_out("half/state-1.db", vfs=None)
+    with pytest.raises(StoreError, match="as after an interrupted restore: run trine restore"):
+        opened(data.parent / "half")
+    cluster_of("1.db", "--data-dir=half", "--members=default=http://localhost:2380")
+    assert keys(data.parent / "half")[0] == [b"/1"]
