@@ -112,7 +112,10 @@ def doubt_after(
 
 
 def _vouches(claim: Claim, own: Claim) -> bool:
-    return claim.accepts_copies and not own.accepts_copies and claim.last_index >= own.last_index
+    """Whether this member is to elect the other. Of two with the consent, the older one follows."""
+    is_newer = (claim.term, claim.last_index) > (own.term, own.last_index)
+    may_follow = is_newer or not own.accepts_copies
+    return claim.accepts_copies and may_follow and claim.last_index >= own.last_index
 
 
 def _doubt(view: LocalView, claim: Claim, mine: Verdict, theirs: Verdict) -> Doubt:
@@ -165,14 +168,19 @@ def conduct_of(doubts: Set[Doubt], own: Claim, *, asks: bool) -> Conduct:
     return Conduct.ASKS if asks else Conduct.SERVES
 
 
-def posture_of(conduct: Conduct, own: Claim, admitted_at: int) -> Posture:
+def posture_of(
+    conduct: Conduct, own: Claim, admitted_at: int, *, is_remote: bool = False
+) -> Posture:
     """Return what a member may do with its directory.
 
     `admitted_at`: the index of the entry that named the directory while it was empty, or 0.
+    `is_remote`: as in `must_ask`. A lone founder then waits for callers until its first election.
     """
     if own.last_index < admitted_at:
         return Posture(conduct, Naming.LACKS_ENTRY, withholds=True)
-    if own.standing == Standing.EMPTY or own.applied_index < admitted_at:
+    # Until a founder has asked, its empty store may be that of a lost disk.
+    is_unsure = own.is_blank and (conduct is Conduct.ASKS or (is_remote and own.is_sole_voter))
+    if is_unsure or own.standing == Standing.EMPTY or own.applied_index < admitted_at:
         naming = Naming.REPLAYS
     else:
         naming = Naming.NAMED if own.standing == Standing.SETTLED else Naming.UNNAMED

@@ -446,7 +446,8 @@ class Greeter:
         if own.is_current and Doubt.VOUCHED in self._doubts.values():
             self._doubts = {peer: each for peer, each in self._doubts.items() if each > Doubt.NONE}
         conduct = conduct_of(set(self._doubts.values()), own, asks=self._asks)
-        before, self.posture = self.posture, posture_of(conduct, own, record.admitted_at)
+        before = self.posture
+        self.posture = posture_of(conduct, own, record.admitted_at, is_remote=self.is_remote)
         if self.posture.withholds != before.withholds:
             self.give(Withhold(self.posture.withholds))
 

@@ -34,6 +34,7 @@ from net.store.batch import Identity
 from net.store.meta import PROTECTION_NOTE
 from net.transport.tls import CertificateNames, DiallingTls, ServerTls, TlsOptions
 from server.cluster.peer_port import peer_tls as peer_tls
+from server.configuration.clustering import is_local
 from server.configuration.config import Config
 from server.directory.identity import cluster_id, member_id
 from server.directory.opening import (
@@ -107,13 +108,15 @@ def _call_ms(config: Config) -> int:
     """Return how long a new single-member cluster waits for connections from an older cluster.
 
     The manifest of a first member names it alone. If it lost its disk, the members of its old
-    cluster connect to its address. On a loopback address there cannot be any.
+    cluster connect to its address. On a loopback address, as in tests, it starts at once.
     """
     return CALL_MS if _is_remote(config) else 0
 
 
 def _is_remote(config: Config) -> bool:
-    return not all(map(is_loopback, hosts(config.advertise_peer)))
+    """Whether other machines can dial this member. `member update` changes none of its flags."""
+    is_advertised = not all(map(is_loopback, hosts(config.advertise_peer)))
+    return is_advertised or not all(map(is_local, config.listen_peer))
 
 
 def lone_engine(config: Config) -> Engine:

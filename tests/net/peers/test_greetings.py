@@ -224,7 +224,7 @@ def test_the_verdict_of_an_older_release_makes_only_a_blank_founder_restart() ->
         told = greets(world, 2, 102, driver, founding_index=0 if index else 3)
         world.nodes[1].mesh.__class__ = Older
         world.run(3_000)
-        assert (len(told.forgotten), told.greeter.refuses_clients) == (restarts, False)
+        assert (len(told.forgotten), told.greeter.refuses_clients) == (restarts, not index)
 
 
 def test_an_older_release_is_never_told_to_give_up_its_directory() -> None:
