@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from enum import IntEnum
 
-from core.model.members import Table, from_rows
+from core.model.members import Table
+from net.backup.source import listed_members
 from net.store.batch import Note
 from net.store.meta import PROTECTION_NOTE
 
@@ -31,6 +32,6 @@ def noted_protection(notes: Mapping[str, Note]) -> Protection:
 
 def advertised_protection(members: Table) -> Protection:
     """Return what the member list tells of data from etcd or an earlier release."""
-    urls = [url for each in from_rows(members)[0].values() for url in each.client_urls]
+    urls = [url for each in listed_members(members) for url in each.client_urls]
     is_secure = bool(urls) and all(url.startswith("https://") for url in urls)
     return Protection.SOME_TLS if is_secure else Protection.NONE

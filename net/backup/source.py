@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final, Protocol
 
+from core.model.members import BrokenMemberError, Member, Table, from_rows
 from core.mvcc.loading import Facts
 from net.store.batch import ChangeRow, Note
 from net.store.errors import StoreError
@@ -53,3 +54,14 @@ class Source(Protocol):
     def close(self) -> None:
         """Close the files."""
         ...
+
+
+def listed_members(table: Table) -> list[Member]:
+    """Return the members that a source lists; none if that list is damaged.
+
+    A restore makes a new list, so such damage must not keep the keys from coming back.
+    """
+    try:
+        return list(from_rows(table)[0].values())
+    except BrokenMemberError:
+        return []

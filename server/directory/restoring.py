@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from attrs import evolve
 
-from core.model.members import Member, from_rows
+from core.model.members import Member
 from core.mvcc.raising import AWAITED
 from net.backup.protection import Protection, noted_protection
 from net.backup.snapshot import ContentDigest, bumped, meta_of, write_store
-from net.backup.source import Source
+from net.backup.source import Source, listed_members
 from net.event_loop.founding import to_pack
 from net.store import meta
 from net.store.batch import ChangeRow, Identity, Meta
@@ -70,7 +70,7 @@ def stage_restore(
         written(account.key_count)
 
     def facts() -> Meta:
-        chosen.append(choose(list(from_rows(source.facts().members)[0].values())))
+        chosen.append(choose(listed_members(source.facts().members)))
         pack = to_pack(chosen[0].members)
         content = digest.of(source.facts(), pack + label.encode(errors="replace"))
         identity = Identity(int.from_bytes(content[:8], "big"), chosen[0].own.id)

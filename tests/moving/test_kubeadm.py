@@ -5,6 +5,7 @@ import shutil
 import stat
 import subprocess
 import tempfile
+import time
 from collections.abc import Generator
 from pathlib import Path
 from random import Random
@@ -43,6 +44,14 @@ def roll_back_like_kubeadm(copy: Path, data: Path) -> None:
     copy_like_kubeadm(copy, data)
 
 
+def wait_for_spare_segment(data: Path) -> None:
+    """A new member renames its second segment once that is filled, which would fail a copy."""
+    until = time.monotonic() + 60
+    while len(list(data.glob("journal/*.seg"))) < 2 or any(data.glob("journal/*.new")):
+        assert time.monotonic() < until
+        time.sleep(0.05)
+
+
 def asks(data: Path) -> int:
     return command("shell", "--data-dir", str(data), ".leader").code
 
@@ -59,6 +68,7 @@ def test_kubeadm_gets_its_copy_and_its_rollback_overwrites_nothing(
     member = trine(data, "--under-kubeadm", f"--control-socket={socket}")
     with running(member):
         write(member, Random(2), 5)
+        wait_for_spare_segment(data)
         copy_like_kubeadm(data, copy)
         write(member, Random(3), 5)
         hashed = hash_of(member.endpoint)
