@@ -4,6 +4,7 @@ import os
 import time
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
+from typing import Final
 
 import click
 from attrs import evolve
@@ -14,8 +15,9 @@ from server.archive.wording import time_text
 from server.cli.backup_options import location_of
 from server.cli.times import ms_of, parse_time
 from server.configuration.arguments import ArgumentError, ConfigFileError, Setting, read_arguments
-from server.configuration.config import Config, ConfigError
-from server.configuration.finding import Found, member_settings
+from server.configuration.config import Config, ConfigError, data_dir_of
+from server.configuration.data_directories import owner_of
+from server.configuration.finding import Found, member_settings, names_directory
 from server.configuration.memory import size_text
 from server.configuration.parsing import Reader
 from server.configuration.restoring import LATEST
@@ -31,6 +33,17 @@ from server.restore.fetching import Wish
 from server.restore.old_data import old_data
 from server.restore.plan import Plan, locked, planned
 from server.restore.sources import Reporter
+
+_NO_MEMBER: Final = (
+    "found no member on this machine: give its --config-file, its --manifest, or the flags of its "
+    "trine serve with --data-dir."
+)
+_LOST_CERTS: Final = (
+    f"has lost the folder {layout.CERTS}. Put your copy of it back. Without one, restore a "
+    "majority of the members, remove this one, and let it join with a new token. If only a "
+    "minority has the folder, name those in --members. If all have lost it, remove the setting "
+    "join, and run trine certs init here first."
+)
 
 
 @click.command(context_settings={"ignore_unknown_options": True, "help_option_names": ["--help"]})
@@ -84,6 +97,7 @@ def restore(
         source=sources[0] if sources else LATEST, time_ms=_time_ms(at, now), revision=revision,
         timeline=timeline or "", location=location_of(read) if read.text("backup-dir") else None,
         members=_members(members), is_hashed=not skip_hash_check,
+        has_all_settings=bool(found.file or read.given("listen-client-urls")),
     )  # fmt: skip
     is_relative = wish.time_ms != _time_ms(at, now + timedelta(milliseconds=1))
     try:
@@ -97,7 +111,7 @@ def _restore(
 ) -> None:
     read = Reader(found.settings)
     # With only --data-dir it is unknown how the member listens; its start checks that again.
-    is_complete = bool(found.file or read.given("listen-client-urls"))
+    is_complete = wish.has_all_settings
     with locked(config) as where, Console(stderr=True).status("reading") as status:
         old = old_data(where)
         if old.lacks_journal and not is_complete and not read.given("wal-dir"):
@@ -120,7 +134,7 @@ def _restore(
                 return
             if not is_meant and not _is_confirmed():
                 raise RestoreError("nothing was changed. To restore, answer y or give --yes")
-            say("\n".join(_ending(plan, plan.carry_out())))
+            say("\n".join(_ending(plan, wish, plan.carry_out())))
 
 
 def _split(words: Sequence[str]) -> tuple[list[str], dict[str, Setting]]:
@@ -140,22 +154,24 @@ def _split(words: Sequence[str]) -> tuple[list[str], dict[str, Setting]]:
 def _member(flags: dict[str, Setting], manifest: str | None) -> tuple[Found, Config]:
     try:
         found = member_settings(flags, os.environ, manifest)
+    except ConfigFileError as fault:
+        fail("restore", str(fault), 2)
+    data = data_dir_of(found.settings)
+    if not (found.file or names_directory(found.settings) or owner_of(data)):
+        fail("restore", _NO_MEMBER, 2)
+    try:
         given = found.settings.given
         # With this setting the checks of a start accept a directory that only a restore mends.
         own = given.get("restore")
         setting = own if own and own.text.strip() else Setting(LATEST, "trine restore")
         config = configured(Settings({**given, "restore": setting}))
-    except ConfigFileError as fault:
-        fail("restore", str(fault), 2)
     except ConfigError as fault:
-        fail("restore", "\n".join(fault.sentences), 2)
+        text = "\n".join(fault.sentences)
+        if "needs a certificate" in text:
+            text += f"\nIn a cluster with tokens this means that {data} {_LOST_CERTS}"
+        fail("restore", text, 2)
     if config.join_token is not None:
-        fail(
-            "restore",
-            f"{config.data_dir} has lost the folder {layout.CERTS}. Put your copy of it back. "
-            "Without one, restore the other members, and let this one join with a new token. If "
-            "all have lost it, remove the setting join, and run trine certs init here first.",
-        )
+        fail("restore", f"{data} {_LOST_CERTS}")
     return found, config if setting is own else evolve(config, restore=None)
 
 
@@ -212,9 +228,13 @@ def _is_confirmed() -> bool:
         return False
 
 
-def _ending(plan: Plan, aside: str) -> Iterator[str]:
+def _ending(plan: Plan, wish: Wish, aside: str) -> Iterator[str]:
     yield f"\nRestored. The old data is in {aside}" if aside else "\nRestored."
     if len(plan.staged.founders.members) > 1:
+        if os.path.isdir(wish.source):
+            yield f"Copy {wish.source} to the other members: their own folders differ from it."
+        if plan.old.cluster_id == plan.staged.facts.cluster_id:
+            yield "This data was restored before: start no member that is not restored again."
         yield (
             "Run the same line on the other members; each must show the cluster "
             f"{plan.staged.facts.cluster_id:x}."

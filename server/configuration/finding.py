@@ -17,6 +17,7 @@ from server.configuration.yaml_file import document, plain
 PACKAGED: Final = "/etc/trine/trine.yaml"
 MANIFESTS: Final = ("/etc/kubernetes/manifests/etcd.yaml", "/etc/kubernetes/etcd.yaml")
 """Where kubeadm's manifest is while the pod runs, and where operators move it to stop the pod."""
+_DIRECTORIES: Final = ("data-dir", "wal-dir")
 
 
 class Found(NamedTuple):
@@ -81,15 +82,28 @@ def manifest_settings(path: str) -> Settings:
     except (AttributeError, LookupError, TypeError) as fault:
         raise ConfigFileError(f"{path} is not the manifest of a pod.") from fault
     given = gather(flags, variables, lambda file: read_text(_on_host(file, mounts))).given
-    return Settings(
-        {name: Setting(_on_host(e.text, mounts), e.origin) for name, e in given.items()}
-    )
+    for each in (e.text for name, e in given.items() if ALL_FLAGS[name].name in _DIRECTORIES):
+        if each and not _mount_of(each, mounts):
+            raise ConfigFileError(
+                f"{path}: {each} is on no hostPath volume, so the pod does not see this machine's "
+                "directory of that name: correct its volumes and volumeMounts."
+            )
+    on_host = {name: Setting(_on_host(e.text, mounts), e.origin) for name, e in given.items()}
+    # The directory remembers `restore` by its text, as the pod has it.
+    return Settings({**on_host, **{name: e for name, e in given.items() if name == "restore"}})
+
+
+def names_directory(settings: Settings) -> bool:
+    """Whether the settings choose a data directory."""
+    return any(ALL_FLAGS[name].name in ("data-dir", "name") for name in settings.given)
+
+
+def _mount_of(text: str, mounts: Mapping[str, str]) -> str:
+    return max((each for each in mounts if f"{text}/".startswith(f"{each}/")), key=len, default="")
 
 
 def _on_host(text: str, mounts: Mapping[str, str]) -> str:
-    inside = max(
-        (each for each in mounts if f"{text}/".startswith(f"{each}/")), key=len, default=""
-    )
+    inside = _mount_of(text, mounts)
     return mounts[inside] + text[len(inside) :] if inside else text
 
 
@@ -100,9 +114,14 @@ def _usual(given: Settings, usual: Sequence[str]) -> Found | None:
     if os.access(packaged, os.R_OK):
         file = {"config-file": Setting(packaged, packaged)}
         found.append(Found(gather(file, {}, read_text), packaged))
-    if any(ALL_FLAGS[name].name in ("data-dir", "name") for name in given.given):
+    if names_directory(given):
         wanted = os.path.realpath(data_dir_of(given))
         found = [each for each in found if os.path.realpath(data_dir_of(each.settings)) == wanted]
+    elif [each.file for each in found] == [packaged] and _is_control_plane(manifests, found[0]):
+        raise ConfigFileError(
+            f"kubeadm has set up a member here, but {manifests[0]} is missing: give --manifest "
+            f"with its new place, or --config-file {packaged}."
+        )
     # A control plane has the package for its commands, and leaves that member's directory empty.
     if len(found) > 1 and owner_of(data_dir_of(found[1].settings)) is not None:
         raise ConfigFileError(
@@ -110,3 +129,9 @@ def _usual(given: Settings, usual: Sequence[str]) -> Found | None:
             f"{packaged}."
         )
     return found[0] if found else None
+
+
+def _is_control_plane(manifests: Sequence[str], packaged: Found) -> bool:
+    """Whether kubeadm has made a member's certificate, and the package's member never ran."""
+    has_peer = any(os.path.exists(f"{os.path.dirname(e)}/pki/etcd/peer.crt") for e in manifests)
+    return has_peer and owner_of(data_dir_of(packaged.settings)) is None

@@ -20,7 +20,7 @@ from core.model.members import Member, MemberRole
 from net.backup.bbolt import Reader
 from net.backup.etcd_source import DATABASE, LOG, EtcdDirectory
 from net.backup.etcd_v2 import may_have_v2_keys
-from net.backup.protection import noted_protection
+from net.backup.protection import Protection, noted_protection
 from net.backup.snapshot import ContentDigest, lineage_notes, meta_of, write_store
 from net.disk import Disk, RealDisk, RealLock, hold, hold_on, is_folder
 from net.event_loop.founding import to_pack
@@ -28,6 +28,8 @@ from net.observe.telemetry import Logger
 from net.store import meta
 from net.store.batch import ChangeRow, Identity, Meta
 from net.store.encrypted_disk import plain_of, vfs_of
+from net.store.errors import StoreError
+from net.store.files import generations
 from server.configuration.config import Config
 from server.configuration.numbers import whole
 from server.directory import layout, switch
@@ -92,6 +94,12 @@ def take_over_in(where: Directory, log: Logger, now_s: int, config: Config | Non
         source = held.enter_context(closing(EtcdDirectory(where.disk, data, _log_dir(where))))
         if inspect(disk, data).has_data and not source.is_just_restored:
             raise _two_histories(data, f"etcd was started in {data}")
+        is_forced = config is not None and config.forces_new_cluster
+        if is_forced and inspect(disk, data).has_data and len(source.member_ids) > 1:
+            raise RefusedToStartError(
+                f"etcdutl has restored {data}/{ETCD_FOLDER} for {len(source.member_ids)} members, "
+                "and --force-new-cluster would split this one from the others: remove that flag"
+            )
         stage = held.enter_context(switch.staging(where, Procedure.TAKEOVER))
         new = None if config is None else Successor(config, Start.UNDER_WAY, _OTHER_FLAGS)
         prepared = _prepare(where, source, stage, new)
@@ -139,9 +147,9 @@ def _require_left_over(where: Directory) -> None:
             is_restored = source.is_just_restored
         if is_restored and stored_in(where.disk, data)[0].notes.get(meta.LINEAGE_NOTE) != taken:
             raise RefusedToStartError(
-                f"{data}/{ETCD_FOLDER} is a restore by etcdutl, and not the one that Trine took over. To "
-                f"serve it, delete {data}/{layout.TOOK_OVER}. To go on with Trine's data, move "
-                f"{data}/{ETCD_FOLDER} away"
+                f"{data}/{ETCD_FOLDER} is a restore by etcdutl, and not the one that Trine took "
+                f"over. To serve it, delete {data}/{layout.TOOK_OVER}. To go on with Trine's data, "
+                f"move {data}/{ETCD_FOLDER} away"
             )
     if not is_same:
         raise _two_histories(data, f"etcd has run in {data} since Trine took it over")
@@ -184,6 +192,7 @@ def _prepare(
         account.add(rows)
     stored = source.database.facts()
     _check(data, old, new, account.charge(stored.compact_revision, len(stored.leases)))
+    had = max(noted_protection(source.notes), _protection_of_replaced(where))
 
     def seen(rows: Sequence[ChangeRow]) -> None:
         account.add(rows)
@@ -194,15 +203,25 @@ def _prepare(
         identity = Identity(source.log.cluster_id, source.log.member_id)
         made = meta_of(source, identity, to_pack(members), digest=digest.of(source.facts()))
         # What etcd advertised was compared with the listeners above.
-        return meta.annotate(made, {meta.PROTECTION_NOTE: noted_protection(source.notes).note})
+        return meta.annotate(made, {meta.PROTECTION_NOTE: had.note})
 
-    if new is not None and (why := offer_of(new.config).refusal(noted_protection(source.notes))):
+    if new is not None and (why := offer_of(new.config).refusal(had)):
         raise RefusedToStartError(f"{data}/{ETCD_FOLDER} is not taken over: {why}")
     made = write_store(source, where.disk, folder, facts, has_alarms=True, seen=seen, vfs=where.vfs)
     charge = account.charge(made.compact_revision, len(source.facts().leases))
     return Prepared(
         made, source.database.reader.transaction, charge, _check(data, old, new, charge)
     )
+
+
+def _protection_of_replaced(where: Directory) -> Protection:
+    """Return the protection of Trine's data beside etcd's folder: an older snapshot notes none."""
+    if not isinstance(plain_of(where.disk), RealDisk) or not generations(where.disk, where.data):
+        return Protection.NONE
+    try:
+        return noted_protection(stored_in(where.disk, where.data)[0].notes)
+    except StoreError:
+        return Protection.NONE  # Its damage may be the reason for the restore.
 
 
 def _members(data: str, source: EtcdDirectory, *, is_forced: bool) -> list[Member]:

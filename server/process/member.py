@@ -40,7 +40,7 @@ from server.process.compactor import Compactor
 from server.process.damaged_start import DamagedStarts
 from server.process.departures import Restart, next_start
 from server.process.disk_space import has_room
-from server.process.first_revision import agree_on_revision
+from server.process.first_revision import agree_on_revision, give_way_to_restored
 from server.process.member_view import ControlServices
 from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
@@ -278,7 +278,11 @@ async def _back_up(
     A member without a schedule does not import their code.
     """
     node, metrics = opened.driver.node, opened.driver.metrics
-    await agree_on_revision(node, services.tables, where, log, lambda: int(1000 * time.time()))
+    async with trio.open_nursery() as nursery:
+        if config.restore is not None:
+            nursery.start_soon(give_way_to_restored, config, opened, where, log)
+        await agree_on_revision(node, services.tables, where, log, lambda: int(1000 * time.time()))
+        nursery.cancel_scope.cancel()
     if config.backups is not None:
         from server.backups.scheduler import back_up
 

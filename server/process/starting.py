@@ -7,11 +7,13 @@ import platform
 import socket
 from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 
 import attrs
 import trio
 
 from net.disk import RealDisk
+from net.journal.scan import SUFFIX
 from net.native import twins
 from net.observe.telemetry import Logger
 from server.configuration.clustering import Joined
@@ -22,6 +24,7 @@ from server.configuration.logs import Outputs, open_outputs
 from server.configuration.preflight import address_of, is_begun, preflight
 from server.configuration.settings import Settings
 from server.configuration.storage_directory import adopt
+from server.directory.layout import ORIGIN
 from server.directory.state import Condition, inspect
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
@@ -94,7 +97,9 @@ def run_logged(
 def _prepare(config: Config, log: Logger, manager: ServiceManager) -> bool:
     """Finish a switch, and restore or recover if asked to; return whether the member can start."""
     is_switching = inspect(RealDisk(), config.data_dir).condition is Condition.SWITCHING
-    if config.restore is None and not config.forces_new_cluster and not is_switching:
+    is_restored = os.path.exists(os.path.join(config.data_dir, ORIGIN))
+    is_first_start = is_restored and not any(Path(config.journal_dir).glob(f"*{SUFFIX}"))
+    if not (config.restore or config.forces_new_cluster or is_switching or is_first_start):
         return True
     from server.destinations.errors import reason_of
     from server.restore.at_start import prepare_start

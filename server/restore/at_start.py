@@ -3,7 +3,7 @@
 A directory remembers what was done (`server.directory.done_at_start`). A member that lost its
 directory, is new, or comes late must not restore either. It asks the others, and joins them if
 they serve with the same setting. If none answers, the backups tell whether the restored cluster
-has run.
+has run; with `latest` they cannot, and the member joins later (`is_restored_elsewhere`).
 """
 
 import time
@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from secrets import randbits
 from typing import Final
 
+from core.model.members import Member
 from net.disk import RealDisk
 from net.observe.telemetry import Logger
 from net.store.encrypted_disk import plain_of
@@ -28,10 +29,10 @@ from server.directory.records import write_text
 from server.directory.rejoining import Rejoin, rejoin
 from server.directory.settling import settle_at_start
 from server.directory.state import Condition, inspect
-from server.directory.switch import discard
+from server.directory.switch import discard, segments_in
 from server.restore.errors import RestoreError
 from server.restore.fetching import Wish
-from server.restore.members import RunningPeer, known_members, running_peers
+from server.restore.members import RunningPeer, known_members, require_restored_for, running_peers
 from server.restore.old_data import OldData, old_data
 from server.restore.plan import Plan, locked, planned
 from server.restore.sources import Reporter
@@ -63,6 +64,14 @@ def prepare_start(config: Config, log: Logger, starting: Callable[[str], None]) 
             log.info("--restore has taken effect before; to restore again, change its value")
         if (text := done_text(disk, config)).split() != done_in(disk, where.data):
             write_text(disk, where.data, layout.DONE_AT_START, text)
+        if len(config.initial_cluster) > 1 and not segments_in(disk, where.journal):
+            require_restored_for(config, old_data(where))
+
+
+def is_restored_elsewhere(config: Config, cluster_id: int, members: Iterable[Member]) -> bool:
+    """Whether one of these members serves in another cluster, with the same setting `restore`."""
+    others = (each for each in running_peers(config, members) if each.cluster_id != cluster_id)
+    return config.restore is not None and _serving(others, config.restore) is not None
 
 
 def _restore(

@@ -50,6 +50,8 @@ class Wish:
     is_hashed: bool = True
     label: str = ""
     """Makes this restore another one than an earlier one of the same data."""
+    has_all_settings: bool = True
+    """False if the member may start with flags that the restore did not get."""
 
 
 class Fetched(NamedTuple):

@@ -3,7 +3,7 @@
 The first of these lists counts that has this member:
 
     1. `--members`
-    2. the old directory's member table
+    2. the old directory's member table, unless the backup has members that it never knew
     3. with tokens: the copy of the trust store, or else this member alone
     4. the backup's member table, unless the flags list a member that it lacks
     5. `--initial-cluster`
@@ -28,6 +28,7 @@ from server.restore.errors import RestoreError
 from server.restore.old_data import OldData
 
 _ASK_S_MAX: Final = 3.0
+_NO_ADDRESS: Final = (flag_of("initial-advertise-peer-urls").default,)
 _GIVE_MEMBERS: Final = "give --members NAME=PEER-URL,... with all members of the restored cluster"
 
 
@@ -42,7 +43,12 @@ class RunningPeer(NamedTuple):
 
 
 def founders_of(
-    config: Config, old: OldData, given: Sequence[Member], in_backup: Sequence[Member]
+    config: Config,
+    old: OldData,
+    given: Sequence[Member],
+    in_backup: Sequence[Member],
+    *,
+    has_all_settings: bool = True,
 ) -> tuple[Founders, str]:
     """Return the members, and where their list comes from. Raises RestoreError and TrustError."""
     own = _own(config, old)
@@ -52,6 +58,10 @@ def founders_of(
             raise RestoreError(f"--members lacks this member, {own.name} at {own.peer_urls[0]}")
         return found, "--members"
     listed = [Member(0, each.name, each.peer_urls) for each in config.initial_cluster]
+    # It was away while the cluster grew, or has begun a cluster of its own on a new disk.
+    is_behind = old.has_only_grown and _urls(old.members) < _urls(in_backup)
+    if is_behind and config.trust is None and (found := _as_founders(config, in_backup, own)):
+        return found, "the backup"
     if found := _as_founders(config, old.members, own):
         return found, "the old data"
     trusted = list(_trusted(config))
@@ -64,8 +74,33 @@ def founders_of(
         return found, "--initial-cluster"
     if max(len(old.members), len(trusted), len(listed)) > 1 or config.initial_cluster_existing:
         raise RestoreError(f"no list of members has {own.peer_urls[0]}: {_GIVE_MEMBERS}")
+    if len(in_backup) > 1 and own.peer_urls == _NO_ADDRESS and not has_all_settings:
+        raise RestoreError(
+            f"the backup is of {len(in_backup)} members, and nothing tells which of them this is: "
+            "give its --config-file, its --manifest, or the flags of its trine serve. For a "
+            f"cluster of this member alone, give --members {own.name}={own.peer_urls[0]}"
+        )
     alone = _founder(config, own._replace(role=MemberRole.VOTER))
     return Founders(alone, [alone]), "the settings"
+
+
+def require_restored_for(config: Config, old: OldData) -> None:
+    """Raise RestoreError if a member of several would serve alone, as each of them might."""
+    is_anonymous = old.is_unstarted and _urls(old.members) == {*_NO_ADDRESS}
+    if is_anonymous and len(config.initial_cluster) > 1 and config.advertise_peer != _NO_ADDRESS:
+        raise RestoreError(
+            f"{config.data_dir} was restored without this member's settings, as a cluster of one, "
+            f"but --initial-cluster lists {len(config.initial_cluster)} members: run trine restore "
+            "again with its --config-file, its --manifest, or the flags of its trine serve"
+        )
+
+
+def others_of(founders: Founders, old: OldData) -> list[Member]:
+    """Return the members that must be stopped: also those that the restore leaves out."""
+    own = {*founders.own.peer_urls}
+    # At another address the directory is a copy, whose cluster may run on.
+    before = old.members if own & _urls(old.members) else ()
+    return [each for each in (*founders.members, *before) if not own & {*each.peer_urls}]
 
 
 def known_members(config: Config, old: OldData) -> list[Member]:
@@ -89,7 +124,7 @@ def _own(config: Config, old: OldData) -> Member:
     """Return this member: as its settings say, and where they say nothing, as its old data does."""
     own = Member(0, config.name, config.advertise_peer)
     known = next((each for each in old.members if each.id == old.member_id), own)
-    if own.peer_urls == (flag_of("initial-advertise-peer-urls").default,):
+    if own.peer_urls == _NO_ADDRESS:
         own = own._replace(peer_urls=known.peer_urls or own.peer_urls)
     if own.name == flag_of("name").default:
         own = own._replace(name=known.name or own.name)
@@ -115,7 +150,7 @@ def _as_founders(config: Config, members: Sequence[Member], own: Member) -> Foun
 
 def _by_name(config: Config, members: Sequence[Member], own: Member) -> Founders | None:
     """Find this member at a new address, if its settings name none."""
-    if config.advertise_peer != (flag_of("initial-advertise-peer-urls").default,):
+    if config.advertise_peer != _NO_ADDRESS:
         return None
     named = next((each for each in members if each.name == own.name), None)
     return named and _as_founders(config, members, named)

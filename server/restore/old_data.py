@@ -5,8 +5,9 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from core.management.database import from_stored
-from core.management.tables import Backup
+from core.management.tables import Backup, Setting
 from core.model.members import Member, from_rows
+from core.mvcc.raising import AWAITED
 from net.backup.protection import Protection, noted_protection
 from net.encryption.keys import KeyMissing
 from net.event_loop.founding import from_pack
@@ -36,6 +37,10 @@ class OldData(NamedTuple):
     """Whether the member has run, and its journal is not where the settings say."""
     fault: str = ""
     """Why the store cannot be read."""
+    has_only_grown: bool = False
+    """Whether its cluster began empty, and has removed no member."""
+    is_unstarted: bool = False
+    """Whether `trine restore` wrote it, and no member has run on it."""
 
 
 def old_data(where: Directory) -> OldData:
@@ -44,8 +49,8 @@ def old_data(where: Directory) -> OldData:
         return OldData()
     try:
         facts, tables = stored_in(where.disk, where.data)
-        members = list(from_rows(tables.members)[0].values())
-        backups = from_stored(tables.auth).rows(Backup)
+        table, removed = from_rows(tables.members)
+        members, management = list(table.values()), from_stored(tables.auth)
     except (KeyMissing, StoreError, ValueError) as fault:
         if isinstance(fault, KeyMissing) and keyring_of(where.disk) is None:
             raise RestoreError(
@@ -67,6 +72,8 @@ def old_data(where: Directory) -> OldData:
         revision=facts.revision,
         seen=max(facts.revision, 0 if origin is None else origin.seen),
         protection=noted_protection(facts.notes),
-        last_backup=max(backups, key=lambda each: each.time, default=None),
+        last_backup=max(management.rows(Backup), key=lambda each: each.time, default=None),
         lacks_journal=has_run and not segments_in(where.disk, where.journal),
+        has_only_grown=not (removed or origin or meta.noted_id(facts, meta.LINEAGE_NOTE)),
+        is_unstarted=not has_run and AWAITED in management.rows(Setting),
     )

@@ -26,14 +26,14 @@ from server.directory.neighbours import bar_etcd
 from server.directory.opening import Directory
 from server.directory.origin import Origin
 from server.directory.protection import offer_of
-from server.directory.records import lock_directory, remove, write_text
+from server.directory.records import give_to_owner, lock_directory, remove, write_text
 from server.directory.restoring import Founders, Staged, stage_restore
 from server.directory.settling import settle
 from server.replacement.checks import lack_of_room
 from server.restore.cautions import left_behind
 from server.restore.errors import RestoreError
 from server.restore.fetching import Fetched, Wish, fetch, require_room
-from server.restore.members import RunningPeer, founders_of, running_peers
+from server.restore.members import RunningPeer, founders_of, others_of, running_peers
 from server.restore.old_data import OldData
 from server.restore.sources import Reporter
 
@@ -54,8 +54,11 @@ class Plan:
 
     def require_others_stopped(self) -> None:
         """Raise RestoreError if a member runs with other data: clients would see two clusters."""
+        facts = self.staged.facts
         for peer in self.peers:
-            if peer.cluster_id != self.staged.facts.cluster_id:
+            # An earlier restore of the same data has the same id, but knows another directory here.
+            is_earlier = any(each.id == facts.member_id and each.is_named for each in peer.members)
+            if peer.cluster_id != facts.cluster_id or is_earlier:
                 raise RestoreError(
                     f"the member at {peer.url} runs with other data. Stop all members, and restore "
                     "the same on each. If the others are restored already and serve, this one "
@@ -71,6 +74,8 @@ class Plan:
         # Only `trine snapshot restore` relies on this note, and it says so where there is none.
         clock = raising.revision_of_clock(int(1000 * now_s))
         raising.write_note(data, raising.Raised(source=0, revision=clock))
+        if self.where.disk.exists(note := raising.note_of(data)):
+            give_to_owner(plain_of(self.where.disk), data, note)
         return aside
 
 
@@ -103,7 +108,9 @@ def planned(
     disk, lists = plain_of(where.disk), list[str]()
 
     def choose(in_backup: Sequence[Member]) -> Founders:
-        founders, origin = founders_of(config, old, wish.members, in_backup)
+        founders, origin = founders_of(
+            config, old, wish.members, in_backup, has_all_settings=wish.has_all_settings
+        )
         lists.append(origin)
         return founders
 
@@ -133,10 +140,9 @@ def planned(
                 raise RestoreError(lack.text)
             report.caution(f"{lack.text}.")
         report.progress("asking the other members")
-        others = [each for each in staged.founders.members if each != staged.founders.own]
         yield Plan(
             where=where, old=old, fetched=fetched, staged=staged, members_from=lists[0],
-            peers=list(running_peers(config, others)),
+            peers=list(running_peers(config, others_of(staged.founders, old))),
             protection_refusal=offer_of(config).refusal(noted_protection(staged.facts.notes)),
         )  # fmt: skip
 
