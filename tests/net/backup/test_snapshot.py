@@ -136,6 +136,7 @@ def test_a_restored_store_is_of_a_new_cluster_with_its_history_compacted(tmp_pat
                 "began_alone": "",
                 "founders": b"",
                 "raised_to": 1_000_000_021,
+                "predecessor": f"{before.cluster_id:016x}",
             },
         )
         assert rows_of(store) == rows
