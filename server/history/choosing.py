@@ -5,7 +5,7 @@ definition contains, except by labels or in a revert: there a namespace would ch
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
@@ -97,6 +97,13 @@ def chosen(deleted: Sequence[Deleted], choice: Choice, layout: Layout) -> list[D
         elif name and name.namespace in namespaces and encryption_of(each.value):
             kept += [] if record_named(name) else [each._replace(is_guess=True)]
     return kept
+
+
+def dependents_of(
+    keys: Collection[bytes], deleted: Sequence[Deleted], layout: Layout
+) -> set[bytes]:
+    """Return some deleted keys with all that they owned or contained."""
+    return _with_dependents(ordered(deleted, layout), layout, lambda each: each.key in keys)
 
 
 def _is_selected(deleted: Deleted, choice: Choice, layout: Layout) -> bool:

@@ -261,6 +261,10 @@ class _Decision:
             return
         if self._deleted.is_guess:
             raise _NotRestoredError(_UNREADABLE_LABELS)
+        if name.resource == _CLAIMS and versions.uid_of(old) != versions.uid_of(live):
+            raise _NotRestoredError(
+                "it was made anew, and cannot be bound to its old volume: --exclude it to go on"
+            )
         if name.resource in _BOUND_TO_THE_WORLD:
             raise _NotRestoredError(
                 "its spec records what has happened outside the store: change it with kubectl",
@@ -278,7 +282,10 @@ class _Decision:
         ):
             raise _NotRestoredError("it was made anew with another selector, which cannot change")
         if _scales_claims_away(was, now):
-            raise _NotRestoredError("with its old replicas it would delete claims: scale it first")
+            raise _NotRestoredError(
+                "with its old replicas it would delete claims: set whenScaled to Retain, "
+                "scale it, and run this again once those Pods are gone"
+            )
         served = [text_at(each, "name") for each in list_at(was, "spec", "versions")]
         if any(each not in served for each in list_at(now, "status", "storedVersions")):
             raise _NotRestoredError("objects are stored in a version that it lacked")

@@ -12,13 +12,14 @@ from core.model.operations import WriteBatch
 from server.history.batches import batch_of, split
 from server.history.cluster import Cluster, Reader, looked_up
 from server.history.deletions import Deleted
-from server.history.names import Layout
+from server.history.fields import text_at
+from server.history.names import Layout, Name
 from server.history.planning import Fate, Step, decide
 from server.history.present import Present
 from server.history.versions import content_of, is_terminating, uid_of
 from server.history.webhooks import can_answer, servers_of
 from server.objects.metadata import metadata_of
-from server.objects.trees import Tree
+from server.objects.trees import Tree, tree_of
 
 TRIES_MAX: Final = 20
 _KEEPS_CHANGING: Final = f"{TRIES_MAX} tries failed, since what it depends on keeps changing"
@@ -152,6 +153,8 @@ def broken_promises(
         )
         if not outcome.is_done:
             broken[key] = "not written"
+        elif live and _loses_volume(name, live, reader, layout):
+            broken[key] = "its volume is deleted"
         elif live == wanted or (is_derived and live and wanted):
             continue
         elif live is None or is_terminating(live):
@@ -161,6 +164,15 @@ def broken_promises(
         elif _promised(live) != _promised(wanted):
             broken[key] = "changed again"
     return broken
+
+
+def _loses_volume(name: Name | None, value: bytes, reader: Reader, layout: Layout) -> bool:
+    """Whether an object is a claim whose volume is gone or terminating."""
+    if name is None or name.resource != "persistentvolumeclaims":
+        return False
+    volume = Name("persistentvolumes", "", text_at(tree_of(value), "spec", "volumeName"))
+    found = looked_up(reader, [layout.key_of(volume)])
+    return bool(volume.name) and all(is_terminating(each.value) for each in found)
 
 
 def _promised(value: bytes) -> Tree | bytes:

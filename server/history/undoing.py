@@ -11,7 +11,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from server.history.changes import Gap, Past
-from server.history.choosing import EVERYTHING, Choice, chosen
+from server.history.choosing import EVERYTHING, Choice, chosen, dependents_of
 from server.history.cluster import Cluster, listed
 from server.history.deletions import (
     CASCADE_MS,
@@ -142,10 +142,9 @@ def prepare(
 
 
 def may_go_on(undo: Undo, past: Past) -> bool:
-    """Whether the deletion of the named object can take more with it after the plan was made."""
-    keys = [step.deleted.key for step in undo.having(Fate.RESTORE)]
-    is_object = undo.scope.layout.name_of(undo.scope.anchor or b"") is not None
-    return is_object and undo.window.last == past.last and undo.scope.anchor in keys
+    """Whether the deletions of a plan can take more with them after the plan was made."""
+    names = (undo.scope.layout.name_of(step.deleted.key) for step in undo.having(Fate.RESTORE))
+    return undo.window.last == past.last and any(names)
 
 
 def later_victims(undo: Undo, past: Past, last: int, choice: Choice) -> list[Deleted]:
@@ -154,7 +153,13 @@ def later_victims(undo: Undo, past: Past, last: int, choice: Choice) -> list[Del
     found = deletions_in(past, undo.scope, past.readable(undo.window.after), last).deleted
     more = {one.key: one for one in found if one.key not in known and one.began > undo.window.last}
     every = list((known | more).values()) if more else []
-    return [each for each in chosen(every, choice, undo.scope.layout) if each.key in more]
+    layout, restored = undo.scope.layout, {step.deleted.key for step in undo.having(Fate.RESTORE)}
+    victims = [each for each in chosen(every, choice, layout) if each.key in more]
+    if choice.release or undo.scope.anchor in restored:
+        return victims
+    # A resource or a prefix also covers deletions that have other causes.
+    dependents = dependents_of(restored, every, layout)
+    return [each for each in victims if each.key in dependents or each.is_guess]
 
 
 def extended(

@@ -162,7 +162,13 @@ class Execution:
             if self._steps:
                 self._confirm(doubt)
             holder = self._holder_to_end() if is_in_danger else ""
-            self._write(is_batched=is_batched, takes_lease=bool(holder))
+            self._catch_up()
+            # While nothing is gone yet, each second before the write may cost a claim's data.
+            is_urgent = not any(step.deleted.ended for step in self._steps)
+            self._write(is_batched=is_batched, takes_lease=bool(holder) and not is_urgent)
+            if holder and is_urgent:
+                with self._lease_taken("going on") as is_taken:
+                    holder = holder if is_taken else ""
             is_safe = self._await_successor(holder) if holder else not is_in_danger
             is_well = self._check() and is_safe
             if not is_safe:
@@ -266,9 +272,10 @@ class Execution:
         try:
             with ExitStack() as lease:
                 if takes_lease:
-                    lease.enter_context(self._lease_taken())
-                planned = self._catch_up()
-                told.planned = len(self._steps)
+                    if not lease.enter_context(self._lease_taken("writing")):
+                        self._refuse("the Lease of kube-controller-manager could not be taken")
+                    planned = self._catch_up()
+                    told.planned = len(self._steps)
                 patience = self._patience(lease)
                 means = Means(
                     cluster.write_batch if is_batched else None, lambda: next(patience, False)
@@ -310,11 +317,16 @@ class Execution:
                 self._planned, more, self._cluster, self._options["keys_in_use"]
             )
             self._steps = self._planned.having(Fate.RESTORE)
+            added = {each.key for each in more}
+            for step in (one for one in self._steps if one.remarks and one.deleted.key in added):
+                label = self._layout.label_of(step.deleted.key)
+                say(safe(f"  {label}  ({'; '.join(step.remarks)})"))
             print_omissions(self._planned, "their controllers make new ones")
         return self._planned
 
     @contextmanager
-    def _lease_taken(self) -> Generator[None]:
+    def _lease_taken(self, next_action: str) -> Generator[bool]:
+        """Hold the Lease, and wait for its holder to end; yield whether it could be taken."""
         with ExitStack() as stack:
             if threading.current_thread() is threading.main_thread():
                 for number in (signal.SIGTERM, signal.SIGHUP):
@@ -324,11 +336,10 @@ class Execution:
                         )
             stack.callback(collector.free_lease, self._cluster, self._layout)
             ends_s = collector.take_lease(self._cluster, self._layout)
-            if ends_s is None:
-                self._refuse("the Lease of kube-controller-manager could not be taken")
-            say(f"Took the Lease of kube-controller-manager, which ends within {ends_s} s.")
-            _count_down("writing", ends_s)
-            yield
+            if ends_s is not None:
+                say(f"Took the Lease of kube-controller-manager, which ends within {ends_s} s.")
+                _count_down(next_action, ends_s)
+            yield ends_s is not None
 
     def _patience(self, lease: ExitStack) -> Generator[bool]:
         lease.close()  # The servers get their Pods from the controllers.

@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from server.history.restoring import restore
+from server.history.restoring import broken_promises, restore
 from server.history.reverting import prepare_revert
 from server.history.scopes import of_namespace
 from server.history.undoing import Since
 from server.history.versions import reverted
 from server.objects.editing import edited
 from server.objects.trees import tree_of
-from tests.support.pasts import LAYOUT, Store, encrypted, lines, value
+from tests.support.pasts import LAYOUT, Store, encrypted, key, lines, value
 from tests.support.stored_objects import corpus
 
 WEB, SECRET, MAP = "deployments/shop/web", "secrets/shop/login", "configmaps/shop/m"
@@ -78,7 +78,26 @@ def test_a_statefulset_is_not_scaled_down_if_that_deletes_claims(store):
     policy = {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}
     for replicas in (1, 3):
         store.create("statefulsets/shop/db", {"replicas": replicas, **policy})
-    assert lines(planned(store, 3))[0].endswith("it would delete claims: scale it first")
+    assert "it would delete claims: set whenScaled to Retain" in lines(planned(store, 3))[0]
+
+
+def test_a_claim_that_was_made_anew_is_no_success(store):
+    claim = "persistentvolumeclaims/shop/data"
+    store.create(claim, {"volumeName": "full"})
+    store.delete(claim)
+    store.create(claim, {"volumeName": "empty"}, uid="new")
+    assert lines(planned(store, 3))[0].startswith(f"refused {claim}: it was made anew")
+
+
+def test_a_claim_whose_volume_goes_after_the_write_is_no_success(store):
+    claim, volume = "persistentvolumeclaims/shop/data", "persistentvolumes/v"
+    store.create(volume)
+    store.create(claim, {"volumeName": "v"})
+    store.delete(claim)
+    outcomes = list(restore(planned(store, 4), store.cluster, LAYOUT, (), store.means))
+    assert broken_promises(outcomes, store.cluster, LAYOUT) == {}
+    store.delete(volume)
+    assert broken_promises(outcomes, store.cluster, LAYOUT) == {key(claim): "its volume is deleted"}
 
 
 def test_real_objects_keep_every_field_that_is_not_edited():

@@ -156,6 +156,31 @@ def test_what_a_deletion_takes_while_the_question_is_open_comes_back_too(client)
     )
 
 
+def test_a_plan_for_a_resource_follows_its_own_deletions_and_no_others(client):
+    space, settings, other = "namespaces/wide", "configmaps/wide/settings", "namespaces/unwanted"
+    for each in (space, settings, other):
+        client.put(each, value(each))
+    since = f"--since-revision={client.put(space, value(space, **MARKED)) - 1}"
+    words = "undo", "namespaces", since, "--controllers-restarted", "--check-after=0"
+    line = [*kv_commands.TRINE, *words, f"--endpoints={client.endpoints}"]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as undo:
+        assert undo.stdout.readline().startswith("Undo the deletion")
+        client.delete(settings, other)
+        undo.communicate("y\n", timeout=60)
+    there = client.contents()
+    assert (undo.returncode, key(settings) in there, key(other) in there) == (0, True, False)
+
+
+def test_a_deletion_that_has_taken_nothing_is_cancelled_before_the_restart(client):
+    lease, space = "leases/kube-system/kube-controller-manager", "namespaces/urgent"
+    client.put(lease, value(lease, {"holderIdentity": "old", "leaseDurationSeconds": 0}))
+    client.put(space, value(space))
+    marked = client.put(space, value(space, **MARKED))
+    told = client("undo", space, "-y", "--restart-controllers", "--wait=0", "--check-after=0")
+    client.delete(lease)
+    assert f"restored {space} at revision {marked + 1}\nTook the Lease" in told.out
+
+
 def test_a_plan_beyond_a_limit_writes_nothing(client):
     for name in "abc":
         client.put(f"/limited/{name}", b"x" * 4000)
