@@ -31,6 +31,10 @@ def next_assignment(
     stand_bys, lost_stand_bys = _split(view, members, MemberRole.STAND_BY)
     spares = _staying(view, _split(view, members, MemberRole.SPARE)[0])
     if len(voters) < voters_wanted and (ready := _ready(view, (*stand_bys, *spares))):
+        if len(voters) + len(ready) <= voters_wanted:
+            # All get a vote. The newest comes last: once it is ready, a rollout stops the next.
+            oldest = min((each.named_at for each in ready if each.named_at), default=0)
+            ready = [each for each in ready if each.named_at == oldest]
         return RoleAssign(_best(ready, voters).id, MemberRole.VOTER)
     surplus = [each for each in voters if each.id != view.own]
     if len(voters) > voters_wanted and surplus:

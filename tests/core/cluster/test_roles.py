@@ -139,3 +139,14 @@ def test_only_a_member_in_sync_replaces_a_voter() -> None:
     given = view("vvvss", behind="4")
     assert replacement(given, 2) == given.members[5]
     assert replacement(view("vvvss", behind="45"), 2) is None
+
+
+@pytest.mark.parametrize("newest_at", [9, 0])
+@pytest.mark.parametrize(("voters_wanted", "first"), [(3, 2), (2, 3)])
+def test_the_newest_member_gets_its_vote_last_if_all_get_one(
+    newest_at: int, voters_wanted: int, first: int
+) -> None:
+    given, table = view("vss"), members("vss", domains="112")
+    table[2], table[3] = table[2]._replace(named_at=5), table[3]._replace(named_at=newest_at)
+    named = LeaderView(table, LEADER, given.contacts, given.now_ms)
+    assert next_assignment(named, voters_wanted, 3) == RoleAssign(first, VOTER)
