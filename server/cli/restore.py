@@ -239,6 +239,7 @@ def _ending(plan: Plan, wish: Wish, aside: str) -> Iterator[str]:
             "Run the same line on the other members; each must show the cluster "
             f"{plan.staged.facts.cluster_id:x}."
         )
+        yield "If one shows other members, give all the same --members."
         yield "Then start all members, and restart kube-apiserver and controllers."
     else:
         yield "Start the member, and restart kube-apiserver and controllers."

@@ -83,7 +83,10 @@ def take_over_in(where: Directory, log: Logger, now_s: int, config: Config | Non
     if not disk.exists(database := f"{data}/{DATABASE}"):
         return ""
     with ExitStack() as held:
+        had_lock = disk.exists(f"{data}/{layout.LOCK}")
         held.callback(lock_directory(disk, data).release)
+        if not had_lock:
+            held.callback(_leave_as_found, disk, data)
         if (finished := settle(where)) is not None:
             return f"{data}/{finished.aside}"
         if inspect(disk, data).has_data and disk.exists(f"{data}/{layout.TOOK_OVER}"):
@@ -122,6 +125,12 @@ def rehearse(config: Config, disk: Disk) -> Prepared:
             return _prepare(where, source, folder, Successor(config, Start.NEXT, _OTHER_FLAGS))
         finally:
             remove(plain_of(disk), folder)
+
+
+def _leave_as_found(disk: Disk, data: str) -> None:
+    """Delete the lock's file if the directory is still etcd's alone."""
+    if not inspect(disk, data).has_data:
+        remove(disk, f"{data}/{layout.LOCK}")
 
 
 def _log_dir(where: Directory) -> str:

@@ -409,6 +409,7 @@ def _way_back_to_copies(facts: Facts) -> str:
         return ""
     newest = max(accepted, key=lambda each: (each.applied_term, each.applied_index))
     return (
+        f" If {facts.label_of(newest.id)} was left out of a restore, stop all, and restore each."
         " If you have put copies back on purpose, run `trine rejoin --accept-copies DIR` on "
         f"{facts.label_of(newest.id)}: writes that it lacks are lost."
     )

@@ -24,6 +24,10 @@ _FOLLOWER_LOOKS: Final = 60
 """A follower leaves it to the leader for so long: the leader's clock may not be set."""
 _ASK_EVERY_S: Final = 2.0
 _WARN_EVERY_MS: Final = 10_000
+_NO_LEADER: Final = (
+    "this restored member has no leader: start the others. If one was left out of the restore, or "
+    "got other data or members, stop all, run the same restore on each, and start them"
+)
 
 
 async def agree_on_revision(
@@ -33,9 +37,11 @@ async def agree_on_revision(
     if not awaits_revision(node.state):
         return
     log.info("this member was restored; it serves once a majority with the same data has a leader")
-    looks = 0
+    looks, warns_at_s = 0, trio.current_time() + _WARN_EVERY_MS / 1000
     while awaits_revision(node.state):
         looks = looks + 1 if node.leader else 0
+        if not node.leader and trio.current_time() > warns_at_s:
+            log.warn_every(_WARN_EVERY_MS, _NO_LEADER)
         if node.leading_term or looks > _FOLLOWER_LOOKS:
             try:
                 await _propose(node, tables, where, time_ms())

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from core.model.members import Member, MemberRole
+from net.transport.tls import TlsConfigError
 from server.cluster.admin_client import ReachError, ask_whole
 from server.cluster.joining import listing_in, peer_place
 from server.configuration.clustering import KnownMember
@@ -37,6 +38,7 @@ class RunningPeer(NamedTuple):
 
     url: str
     cluster_id: int
+    """0 if its https port is open, and the settings have no certificates to ask it with."""
     members: tuple[KnownMember, ...]
     restore_mark: str
     """The mark of its setting `restore`, once its cluster serves; else ""."""
@@ -59,7 +61,7 @@ def founders_of(
         return found, "--members"
     listed = [Member(0, each.name, each.peer_urls) for each in config.initial_cluster]
     # It was away while the cluster grew, or has begun a cluster of its own on a new disk.
-    is_behind = old.has_only_grown and _urls(old.members) < _urls(in_backup)
+    is_behind = old.may_lack_members and _urls(old.members) < _urls(in_backup)
     if is_behind and config.trust is None and (found := _as_founders(config, in_backup, own)):
         return found, "the backup"
     if found := _as_founders(config, old.members, own):
@@ -115,8 +117,10 @@ def running_peers(config: Config, members: Iterable[Member]) -> Iterator[Running
         try:
             reply = ask_whole(peer_place(config, url), "GET", "/members", timeout_s=_ASK_S_MAX)
             cluster_id, listed = listing_in(reply)
-        except (ReachError, KeyError, TypeError, ValueError):
-            continue  # As it should be: it is stopped.
+        except (ReachError, KeyError, TypeError, ValueError) as fault:
+            if isinstance(fault.__cause__, TlsConfigError) and not config.peer_tls:
+                yield RunningPeer(url, 0, (), "")
+            continue  # Else it is stopped, as it should be.
         yield RunningPeer(url, cluster_id, listed, reply.headers.get(RESTORE_HEADER, ""))
 
 

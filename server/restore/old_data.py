@@ -37,8 +37,8 @@ class OldData(NamedTuple):
     """Whether the member has run, and its journal is not where the settings say."""
     fault: str = ""
     """Why the store cannot be read."""
-    has_only_grown: bool = False
-    """Whether its cluster began empty, and has removed no member."""
+    may_lack_members: bool = False
+    """Whether its cluster has only grown, or is only a first try at a restore on a new disk."""
     is_unstarted: bool = False
     """Whether `trine restore` wrote it, and no member has run on it."""
 
@@ -64,6 +64,9 @@ def old_data(where: Directory) -> OldData:
     with suppress(ValueError):  # A damaged record moves aside, and the clock gives the revision.
         origin = origin_in(plain_of(where.disk), where.data)
     has_run = facts.notes.get(meta.JOURNAL_NOTE) != meta.JOURNAL_BEGINS
+    is_unstarted = not has_run and AWAITED in management.rows(Setting)
+    is_guessed = is_unstarted and origin is not None and not origin.replaced
+    has_only_grown = not (removed or origin or meta.noted_id(facts, meta.LINEAGE_NOTE))
     return OldData(
         # No cluster has run under the id of a restore that was never started.
         cluster_id=facts.cluster_id if has_run or origin is None else origin.replaced,
@@ -74,6 +77,6 @@ def old_data(where: Directory) -> OldData:
         protection=noted_protection(facts.notes),
         last_backup=max(management.rows(Backup), key=lambda each: each.time, default=None),
         lacks_journal=has_run and not segments_in(where.disk, where.journal),
-        has_only_grown=not (removed or origin or meta.noted_id(facts, meta.LINEAGE_NOTE)),
-        is_unstarted=not has_run and AWAITED in management.rows(Setting),
+        may_lack_members=has_only_grown or is_guessed,
+        is_unstarted=is_unstarted,
     )

@@ -56,6 +56,11 @@ class Plan:
         """Raise RestoreError if a member runs with other data: clients would see two clusters."""
         facts = self.staged.facts
         for peer in self.peers:
+            if not peer.cluster_id:
+                raise RestoreError(
+                    f"the member at {peer.url} runs: stop all members. If it is restored already, "
+                    "give this member's --config-file or flags, with its certificates"
+                )
             # An earlier restore of the same data has the same id, but knows another directory here.
             is_earlier = any(each.id == facts.member_id and each.is_named for each in peer.members)
             if peer.cluster_id != facts.cluster_id or is_earlier:

@@ -10,6 +10,7 @@ import pytest
 
 from server.configuration.arguments import ConfigFileError
 from server.configuration.finding import manifest_settings, member_settings
+from tests.released.checkout import lay_out
 from tests.support import members
 from tests.support.certificates import Authority
 from tests.support.clusters import SERVING, Cluster, running
@@ -82,7 +83,7 @@ def exchange_etcds_folder(etcdutl, member, backup: str) -> None:
     names = [each for each in flags_of(member) if each.startswith(("--name", "--initial"))]
     command = [etcdutl, "snapshot", "restore", backup, f"--data-dir={new}", *names]
     subprocess.run(command, check=True, capture_output=True)
-    (member.directory / "member").unlink()
+    (member.directory / "member").rename(new / "old")
     (new / "member").rename(member.directory / "member")
 
 
@@ -144,6 +145,75 @@ def test_a_first_member_that_began_anew_is_restored_with_the_others(stopped, bac
     first.start(stale, wait=False)
     second.start(wait=False)
     wait_keys(stopped, second, "kept")
+
+
+@pytest.mark.slow
+def test_a_first_try_on_a_new_disk_does_not_fix_the_members(stopped, backup) -> None:
+    first = stopped.members[0]
+    shutil.rmtree(first.directory)
+    assert (
+        restore(first, backup, f"--members=m1=http://127.0.0.1:{stopped.peer_ports[0]}").code == 0
+    )
+    assert "m3 at" in restore(first, backup).out
+
+
+@pytest.mark.slow
+def test_a_repeat_that_left_a_member_out_names_its_remedy(stopped, backup) -> None:
+    first, _, forgotten = stopped.members
+    assert [restore(each, backup).code for each in stopped.members] == [0, 0, 0]
+    stopped.start()
+    stopped.ctl(first, "put", "between", "v")
+    wait_keys(stopped, forgotten, "between", "kept")
+    stop(*stopped.members)
+    assert restore(first, backup).code == 0
+    first.log.write_text("")
+    start([forgotten, first])
+    until(lambda: "left out of the restore" in first.log_text(), "its log has no remedy")
+    assert "left out of a restore" in trine("doctor", f"--endpoints={first.url}").out
+    stop(forgotten, first)
+    assert [restore(each, backup).code for each in stopped.members] == [0, 0, 0]
+    start(stopped.members)
+    wait_keys(stopped, forgotten, "kept")
+
+
+@pytest.mark.slow
+def test_members_with_tls_are_seen_to_run_without_certificates(tmp_path, etcdctl, backup) -> None:
+    authority = Authority(tmp_path)
+    files = authority.issue("peer", "127.0.0.1")
+    tls = [f"--peer-cert-file={files.cert_file}", f"--peer-key-file={files.key_file}"]
+    tls += [f"--peer-trusted-ca-file={authority.ca_file}", "--peer-client-cert-auth"]
+    with running(Cluster.of(tmp_path, etcdctl, 2, *tls, scheme="https")) as cluster:
+        first, second = cluster.members
+        cluster.ctl(first, "snapshot", "save", backup)
+        bare = ("restore", backup, f"--data-dir={first.directory}", "--yes")
+        stop(first)
+        assert "runs: stop all members" in trine(*bare).err
+        stop(second)
+        assert trine(*bare).code == 0
+
+
+@pytest.mark.slow
+def test_etcds_folder_that_0_2_0_left_is_told_from_a_restore(
+    tmp_path, etcdctl, etcdutl, lone, backup
+) -> None:
+    one, later = Cluster(tmp_path, etcdctl), str(tmp_path / "later.db")
+    shutil.rmtree(lone.directory)
+    command = [etcdutl, "snapshot", "restore", backup, f"--data-dir={lone.directory}"]
+    subprocess.run(command, check=True, capture_output=True)
+    lone.checkout = lay_out(tmp_path / "release", "0.2.0")
+    lone.start()
+    for words in (("put", "kept", "v"), ("snapshot", "save", later), ("put", "late", "v")):
+        one.ctl(lone, *words)
+    stop(lone)
+    with members.running(members.trine(shutil.copytree(lone.directory, tmp_path / "up"))) as up:
+        wait_keys(one, up, "kept", "late")
+        assert (up.directory / "member").is_file()
+    lone.checkout = members.CHECKOUT
+    exchange_etcds_folder(etcdutl, lone, later)
+    assert f"To serve it, delete {lone.directory}/took-over" in refusal(lone)
+    (lone.directory / "took-over").unlink()
+    lone.start()
+    wait_keys(one, lone, "kept")
 
 
 @pytest.mark.slow
