@@ -4,6 +4,7 @@ import os
 import time
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 import click
@@ -119,7 +120,7 @@ def _restore(
                 f"the member's journal is not in {where.journal}: give its --wal-dir or its "
                 f"--config-file. If the journal is lost, give --wal-dir={where.journal}"
             )
-        report = Reporter(status.update, lambda sentence: tell("restore", sentence))
+        report = Reporter(status.update, partial(tell, "restore"))
         with planned(config, where, old, wish, report) as plan:
             status.stop()
             say("\n".join(_lines(plan, found, config)))

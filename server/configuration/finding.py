@@ -67,8 +67,8 @@ def manifest_settings(path: str) -> Settings:
             e["name"]: e["hostPath"] for e in pod["spec"].get("volumes", ()) if "hostPath" in e
         }
         mounts = {
-            os.path.normpath(each["mountPath"]): os.path.normpath(
-                os.path.join(volumes[each["name"]]["path"], each.get("subPath", ""))
+            os.path.normpath(str(each["mountPath"])): os.path.normpath(
+                os.path.join(str(volumes[each["name"]]["path"]), str(each.get("subPath", "")))
             )
             for each in own.get("volumeMounts", ())
             if each["name"] in volumes

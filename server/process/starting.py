@@ -98,8 +98,9 @@ def _prepare(config: Config, log: Logger, manager: ServiceManager) -> bool:
     """Finish a switch, and restore or recover if asked to; return whether the member can start."""
     is_switching = inspect(RealDisk(), config.data_dir).condition is Condition.SWITCHING
     is_restored = os.path.exists(os.path.join(config.data_dir, ORIGIN))
-    is_first_start = is_restored and not any(Path(config.journal_dir).glob(f"*{SUFFIX}"))
-    if not (config.restore or config.forces_new_cluster or is_switching or is_first_start):
+    has_run = any(Path(config.journal_dir).glob(f"*{SUFFIX}"))
+    may_split = is_restored and not has_run and len(config.initial_cluster) > 1
+    if not (config.restore or config.forces_new_cluster or is_switching or may_split):
         return True
     from server.destinations.errors import reason_of
     from server.restore.at_start import prepare_start

@@ -169,4 +169,7 @@ def _reporter(log: Logger, starting: Callable[[str], None]) -> Reporter:
             starting(f"restoring: {step}")
             log.info("restoring", step=step)
 
-    return Reporter(progress, lambda sentence: log.warn("a caution of the restore", text=sentence))
+    def caution(sentence: str) -> None:
+        log.warn("a caution of the restore", text=sentence)
+
+    return Reporter(progress, caution)
