@@ -17,6 +17,7 @@ from attrs import evolve
 from core import node
 from net.event_loop.driver import Driver
 from net.peers import snapshots
+from server.directory.layout import WAS_DAMAGED
 from sim.check import check
 from sim.check.verdict import lines
 from sim.consensus import engines
@@ -207,7 +208,8 @@ class MaintenanceFuzzer(Fuzzer):
             if driver.metrics.verifications_total < verified[machine.number]:
                 yield f"{name} does not verify its files"
             for path in disk.paths():
-                if not path.startswith(driver.store.path) and not _LASTING.fullmatch(path):
+                is_trace = self._faults is _Faults.ROT and path.endswith(f"/{WAS_DAMAGED}")
+                if not (path.startswith(driver.store.path) or _LASTING.fullmatch(path) or is_trace):
                     yield f"{name} keeps {path}"
             for path in disk.open_files.values():
                 if path not in disk.paths():
