@@ -8,7 +8,7 @@ The first of these lists counts that has this member:
     4. the backup's member table, unless the flags list a member that it lacks
     5. `--initial-cluster`
 
-Flags come last because they are seldom updated: under kubeadm the first member's list itself alone.
+Flags come last because they are seldom updated: under kubeadm the first member lists only itself.
 Ids follow from peer URLs only, so they do not depend on the list that was used.
 """
 
@@ -72,6 +72,13 @@ def founders_of(
     is_current = config.trust is None and _urls(listed) <= _urls(in_backup)
     if is_current and (found := _as_founders(config, in_backup, own)):
         return found, "the backup"
+    # Each member that joined has the flags of its day, and the first would take the backup's list.
+    if config.initial_cluster_existing and _urls(listed) & _urls(in_backup):
+        raise RestoreError(
+            "the backup is older than a member that the flags list, so the members would not find "
+            f"the same list. On every member, also one that is restored already, {_GIVE_MEMBERS}. "
+            "With --restore give all the same --initial-cluster, and --initial-cluster-state=new"
+        )
     if len(listed) > 1 and (found := _as_founders(config, listed, own)):
         return found, "--initial-cluster"
     if max(len(old.members), len(trusted), len(listed)) > 1 or config.initial_cluster_existing:

@@ -90,6 +90,7 @@ def locked(config: Config) -> Generator[Directory]:
     disk, source = RealDisk(), config.encryption.source
     where = Directory(disk, config.data_dir, config.journal_dir)
     where = where.with_keys(None if source is None else Keyring(source.read))
+    is_new = not disk.exists(where.data)
     disk.make_directory(where.data)
     with ExitStack() as held:
         try:
@@ -101,7 +102,11 @@ def locked(config: Config) -> Generator[Directory]:
                 f"a member is running on {where.data} ({fault.strerror}): stop all members first"
             ) from fault
         settle(where)
-        yield where
+        try:
+            yield where
+        finally:
+            if is_new and disk.list_directory(where.data) == [layout.LOCK]:
+                remove(disk, where.data)  # A refusal or a dry run leaves nothing.
 
 
 @contextmanager

@@ -109,7 +109,8 @@ class SwitchesFuzzer(Fuzzer):
         return self.chance.randint(first, self.operations)
 
     def _interrupted(self, disk: SimDisk, at: int, *, is_full: bool) -> SimDisk:
-        survival, faults = self.pick(*_SURVIVALS), disk.faults
+        survival: Survival = self.pick(*_SURVIVALS)
+        faults = disk.faults
         self.note("full disk" if is_full else "power loss", "at operation", at, survival)
         faults.full_from, faults.power_loss_at = (at, None) if is_full else (None, at)
         try:

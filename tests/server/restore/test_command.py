@@ -126,3 +126,16 @@ def test_it_replaces_what_an_interrupted_restore_of_an_earlier_release_left(data
         opened(data.parent / "half")
     cluster_of("1.db", "--data-dir=half", "--members=default=http://localhost:2380")
     assert keys(data.parent / "half")[0] == [b"/1"]
+
+
+def test_a_member_that_joined_after_the_backup_asks_for_the_list_and_leaves_nothing(data) -> None:
+    members = ",".join(f"{name}=http://127.0.0.1:{at}" for at, name in enumerate("abcd", 1))
+    flags = (
+        "--name=d", "--data-dir=d", "--initial-advertise-peer-urls=http://127.0.0.1:4",
+        f"--initial-cluster={members}", "--initial-cluster-state=existing",
+    )  # fmt: skip
+    told = trine("restore", "1.db", *flags, "--yes")
+    assert (told.code, "also one that is restored already, give --members" in told.err) == (1, True)
+    assert not os.path.exists("d")
+    line = ("1.db", f"--members={members}")
+    assert cluster_of(*line, *flags) == cluster_of(*line, "--data-dir=b")
