@@ -4,8 +4,10 @@ import json
 import os
 import re
 import subprocess
+import tempfile
 import time
 from base64 import b64encode
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
 from http import HTTPStatus
@@ -15,6 +17,7 @@ import pytest
 from attrs import frozen
 
 from server.cli.backup_options import open_archive
+from server.history.collector import HOLDER
 from server.history.resources import BUILT_IN
 from tests.kube.apiserver import HEADERS, ApiServer, Kubectl
 from tests.kube.stand_ins import OPERATED, Neighbours, owned_by
@@ -259,6 +262,40 @@ def test_the_deletion_of_a_namespace_that_a_finalizer_holds_is_cancelled(world):
     assert wait_for(lambda: not world.has("persistentvolumeclaims/held/data-db-0"), PATIENCE_S)
     undo(world, "ns/held", after_s=15)
     require_back(world, "held", before)
+
+
+@pytest.mark.slow
+def test_a_volume_outlives_a_claim_that_goes_while_undo_waits_for_the_lease(world):
+    core, volume = "/api/v1/namespaces/racing", "/api/v1/persistentvolumes/racing"
+    claim = f"{core}/persistentvolumeclaims/data"
+    lease = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager"
+    size, shared = {"storage": "1Gi"}, {"accessModes": ["ReadWriteOnce"], "storageClassName": "r"}
+    # Kubernetes deletes the data of a hostPath only below /tmp.
+    with tempfile.TemporaryDirectory(dir="/tmp") as data, ThreadPoolExecutor(1) as pool:
+        world.create("/api/v1/namespaces", {"metadata": {"name": "racing"}})
+        world.create(f"{core}/configmaps", {"metadata": {"name": "gone"}})
+        spec = {**shared, "capacity": size, "hostPath": {"path": data}}
+        spec["persistentVolumeReclaimPolicy"] = "Delete"
+        world.create("/api/v1/persistentvolumes", {"metadata": {"name": "racing"}, "spec": spec})
+        world.create(f"{core}/persistentvolumeclaims", {
+            "metadata": {"name": "data", "finalizers": ["example.com/in-use"]},
+            "spec": {**shared, "resources": {"requests": size}},
+        })  # fmt: skip
+        assert wait_for(lambda: world.get(claim)["status"]["phase"] == "Bound", PATIENCE_S)
+        before = world.get(volume)["spec"]
+        world.server.call("DELETE", core)
+        assert wait_for(lambda: "conditions" in world.get(core)["status"], PATIENCE_S)
+        undone = pool.submit(undo, world, "ns/racing")
+        assert wait_for(lambda: world.get(lease)["spec"]["holderIdentity"] == HOLDER, PATIENCE_S)
+        held = world.get(claim)
+        held["metadata"]["finalizers"] = []
+        world.server.call("PUT", claim, held)
+        assert not world.has("persistentvolumeclaims/racing/data")
+        undone.result()
+        after = world.get(volume)
+        assert (after["spec"], after["status"]["phase"]) == (before, "Bound")
+        assert world.get(claim)["metadata"]["uid"] == before["claimRef"]["uid"]
+        assert Path(data).exists()
 
 
 def test_a_bad_apply_is_reverted_after_a_compaction(world):

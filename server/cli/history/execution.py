@@ -3,6 +3,7 @@
 Rule: exit code 0 means that all which the plan promised is there, and that no known danger remains.
 """
 
+import json
 import signal
 import sys
 import threading
@@ -21,7 +22,7 @@ from server.cli.history.session import Session, fail
 from server.cli.history.wording import safe
 from server.client.calls import CallError
 from server.doctor.wording import counted
-from server.history import collector
+from server.history import collector, volumes
 from server.history.batches import TooLargeError, batch_of, split
 from server.history.changes import Past
 from server.history.choosing import Choice, parse_selector
@@ -70,7 +71,7 @@ def plan_options(command: _COMMAND) -> _COMMAND:
             default="2m",
             show_default=True,
             metavar="DURATION",
-            help="How long to wait for the servers of webhooks, and for restarted controllers.",
+            help="How long to wait for the servers of webhooks, restarted controllers and volumes.",
         ),
         option(
             "--check-after",
@@ -155,6 +156,7 @@ class Execution:
         self._follows_cascade = (
             self._command == "undo" and is_open and may_go_on(self._planned, past)
         )
+        self._announce_volumes()
         is_well = True
         if self._options["dry_run"]:
             say("Nothing was written.")
@@ -162,25 +164,78 @@ class Execution:
             if self._steps:
                 self._confirm(doubt)
             holder = self._holder_to_end() if is_in_danger else ""
-            self._catch_up()
-            # While nothing is gone yet, each second before the write may cost a claim's data.
-            is_urgent = not any(step.deleted.ended for step in self._steps)
-            self._write(is_batched=is_batched, takes_lease=bool(holder) and not is_urgent)
-            if holder and is_urgent:
-                with self._lease_taken("going on") as is_taken:
-                    holder = holder if is_taken else ""
-            is_safe = self._await_successor(holder) if holder else not is_in_danger
-            is_well = self._check() and is_safe
-            if not is_safe:
-                tell(
-                    self._command,
-                    "the result is not safe: restart kube-controller-manager "
-                    "now, then run this again with --controllers-restarted.",
-                )
+            with self._volumes_retained() as retained:
+                is_well = self._carry_out(holder, is_batched=is_batched, is_in_danger=is_in_danger)
+                is_well = is_well and self._give_back(retained)
         if refused := self._planned.having(Fate.REFUSED):
             fail(self._command, f"refused {counted(len(refused), 'key')}: see the plan")
         if not is_well:
             sys.exit(1)
+
+    def _carry_out(self, holder: str, *, is_batched: bool, is_in_danger: bool) -> bool:
+        """Write, and make the `holder` of the Lease end; return whether all is there and safe."""
+        self._catch_up()
+        # While nothing is gone yet, each second before the write may end a Pod.
+        is_urgent = not any(step.deleted.ended for step in self._steps)
+        self._write(is_batched=is_batched, takes_lease=bool(holder) and not is_urgent)
+        if holder and is_urgent:
+            with self._lease_taken("going on") as is_taken:
+                holder = holder if is_taken else ""
+        is_safe = self._await_successor(holder) if holder else not is_in_danger
+        is_well = self._check() and is_safe
+        if not is_safe:
+            tell(
+                self._command,
+                "the result is not safe: restart kube-controller-manager "
+                "now, then run this again with --controllers-restarted.",
+            )
+        return is_well
+
+    def _volumes_at_stake(self) -> list[volumes.Volume]:
+        return volumes.at_stake(self._planned, self._cluster) if self._command == "undo" else []
+
+    def _announce_volumes(self) -> None:
+        if found := self._volumes_at_stake():
+            say(
+                f"Do not wait: this deletion can still destroy {counted(len(found), 'volume')}, "
+                f"such as {safe(self._layout.label_of(found[0].key))}. Undo first sets the reclaim "
+                "policy to Retain, and sets it back once all is well."
+            )
+
+    @contextmanager
+    def _volumes_retained(self) -> Generator[list[volumes.Volume]]:
+        """Yield the volumes that were set to Retain; in the end name those still in that list."""
+        retained: list[volumes.Volume] = []
+        try:
+            for each in self._volumes_at_stake():
+                label = safe(self._layout.label_of(each.key))
+                if volumes.retain(each, self._cluster, self._layout):
+                    retained.append(each)
+                    late = "" if each.is_bound else ": its data may be gone already"
+                    say(f"set {label} from {safe(each.policy)} to Retain{late}")
+                else:
+                    self._current.warn(f"{label} is gone or keeps changing: it is not retained.")
+            yield retained
+        finally:
+            for each in retained:
+                label = self._layout.label_of(each.key)
+                patch = json.dumps({"spec": {volumes.POLICY: each.policy}})
+                tell(
+                    self._command,
+                    f"{safe(label)} keeps the policy Retain. Once the undo has succeeded and the "
+                    f"volume is Bound, run: kubectl patch {safe(label)} -p '{patch}'",
+                )
+
+    def _give_back(self, retained: list[volumes.Volume]) -> bool:
+        """Take each volume that has its old policy again off the list; return whether all have."""
+        ticks = _ticks(self._options["wait"])
+        while True:
+            for each in tuple(retained):
+                if volumes.give_back(each, self._cluster, self._layout):
+                    retained.remove(each)
+                    say(safe(f"set {self._layout.label_of(each.key)} back to {each.policy}"))
+            if not retained or next(ticks, None) is None:
+                return not retained
 
     def _refuse(self, reason: str) -> NoReturn:
         fail(self._command, f"nothing was written, since {reason}")

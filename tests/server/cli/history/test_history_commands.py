@@ -181,6 +181,32 @@ def test_a_deletion_that_has_taken_nothing_is_cancelled_before_the_restart(clien
     assert f"restored {space} at revision {marked + 1}\nTook the Lease" in told.out
 
 
+@pytest.mark.parametrize(
+    ("space", "phase", "flags", "code", "policies"),
+    [
+        ("safe", "Bound", "--controllers-restarted", 0, ["Retain", "Delete"]),
+        ("unsafe", "Bound", "", 1, ["Retain"]),
+        ("released", "Released", "--controllers-restarted", 1, ["Retain"]),
+        ("dry", "Bound", "--dry-run", 0, []),
+        ("excluded", "Bound", "--controllers-restarted --exclude=pvc", 0, []),
+    ],
+)
+def test_a_volume_is_retained_until_its_claim_is_safe(client, space, phase, flags, code, policies):
+    claim, volume = f"persistentvolumeclaims/{space}/data", f"persistentvolumes/{space}"
+    uid = json.loads(value(claim))["metadata"]["uid"]
+    spec = {"claimRef": {"namespace": space, "name": "data", "uid": uid}}
+    stored = json.loads(value(volume, {**spec, "persistentVolumeReclaimPolicy": "Delete"}))
+    client.put(volume, json.dumps({**stored, "status": {"phase": phase}}).encode())
+    for marks in ({}, MARKED):
+        client.put(f"namespaces/{space}", value(f"namespaces/{space}", **marks))
+        client.put(claim, value(claim, {"volumeName": space}, **marks))
+    told = client("undo", f"ns/{space}", "-y", "--wait=0", "--check-after=0", *flags.split())
+    written = re.findall(r'Policy: "\w+" -> "(\w+)"', client("history", volume).out)
+    assert (told.code, written) == (code, policies)
+    assert (f"kubectl patch {volume} " in told.err) == (policies == ["Retain"])
+    assert set(re.findall(r"persistentvolumes/\w+", told.out)) <= {volume}
+
+
 def test_a_plan_beyond_a_limit_writes_nothing(client):
     for name in "abc":
         client.put(f"/limited/{name}", b"x" * 4000)
