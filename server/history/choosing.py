@@ -76,7 +76,7 @@ def chosen(deleted: Sequence[Deleted], choice: Choice, layout: Layout) -> list[D
         return list(deleted)
     deleted, excluded = ordered(deleted, layout), set[bytes]()
     for pattern in choice.excluded:
-        if not (matched := {each.key for each in deleted if _matches(pattern, each.key, layout)}):
+        if not (matched := {each.key for each in deleted if _matches(pattern, each, layout)}):
             raise NamingError(f"--exclude {pattern} matches nothing: write it as the plan does")
         excluded |= matched
     excluded = _with_dependents(deleted, layout, lambda each: each.key in excluded)
@@ -113,12 +113,16 @@ def _is_selected(deleted: Deleted, choice: Choice, layout: Layout) -> bool:
     return all(is_readable and each.is_met_by(deleted.value) for each in choice.selector)
 
 
-def _matches(pattern: str, key: bytes, layout: Layout) -> bool:
-    name = layout.name_of(key)
+def _matches(pattern: str, deleted: Deleted, layout: Layout) -> bool:
+    name = layout.name_of(deleted.key)
     if name is None or pattern.startswith("/"):
-        return fnmatchcase(key.decode("utf-8", "backslashreplace"), pattern)
+        return fnmatchcase(deleted.key.decode("utf-8", "backslashreplace"), pattern)
     word, slash, rest = pattern.partition("/")
-    plural = next((each.plural for each in BUILT_IN if each.is_called(word)), word)
+    plural = next((each.plural for each in BUILT_IN if each.is_called(word)), "")
+    if not plural:
+        metadata = metadata_of(deleted.value)
+        called = name.resource.partition(".")[0], metadata and metadata.kind.lower()
+        plural = name.resource if word and word.lower() in called else word
     forms = name.resource, f"{name.resource}/{name.name}", str(name)
     return any(fnmatchcase(each, plural + slash + rest) for each in forms)
 

@@ -292,6 +292,15 @@ def test_a_plan_is_narrowed_by_labels_release_and_exclusions(store):
         chosen(excluded=("sts/misspelt",))
 
 
+@pytest.mark.parametrize("pattern", ["widgets", "widget/w", "Widget/*", "widgets.example.com/w"])
+def test_a_custom_object_is_excluded_by_its_plural_or_kind(store, pattern):
+    store.create(CRD, WIDGETS)
+    store.create(widget := "widgets.example.com/shop/w")
+    store.delete(SHOP, widget)
+    assert restored(store, SHOP) == [SHOP, widget]
+    assert restored(store, SHOP, choice=Choice(excluded=(pattern,))) == [SHOP]
+
+
 def test_owners_are_a_danger_until_another_controller_manager_has_the_lease(store):
     def endangered():
         return collector.endangered(store.prepare(SET).steps, store.cluster, store.past(), LAYOUT)
