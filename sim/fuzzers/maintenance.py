@@ -68,6 +68,8 @@ class MaintenanceFuzzer(Fuzzer):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         pick, self._faults = self.pick, self.pick(*_Faults)
+        self._harmed: set[int] = set()
+        """The members whose disk failed or changed a bit: only they may report a repair."""
         members = pick(1, 1, 1, 3)
         self.cleanup.enter_context(swapped(engines, "KEPT_ENTRIES", pick(0, 0, 5)))
         self.cleanup.enter_context(swapped(snapshots, "BACKUP_KEPT_MS", pick(0, 500)))
@@ -208,7 +210,7 @@ class MaintenanceFuzzer(Fuzzer):
             if driver.metrics.verifications_total < verified[machine.number]:
                 yield f"{name} does not verify its files"
             for path in disk.paths():
-                is_trace = self._faults is _Faults.ROT and path.endswith(f"/{WAS_DAMAGED}")
+                is_trace = machine.number in self._harmed and path.endswith(f"/{WAS_DAMAGED}")
                 if not (path.startswith(driver.store.path) or _LASTING.fullmatch(path) or is_trace):
                     yield f"{name} keeps {path}"
             for path in disk.open_files.values():
@@ -342,7 +344,8 @@ class MaintenanceFuzzer(Fuzzer):
         self._cluster.crash_at(member, point, hits, end)
 
     def _fail_disk(self) -> None:
-        disk = self._cluster.machines[self._noted_member("will get an I/O error")].disk
+        self._harmed.add(member := self._noted_member("will get an I/O error"))
+        disk = self._cluster.machines[member].disk
         disk.faults.error_from = disk.operations + self.chance.randint(1, 60)
 
     def _fill_disk(self) -> None:
@@ -354,4 +357,5 @@ class MaintenanceFuzzer(Fuzzer):
     def _rot(self) -> None:
         file, place = self.pick("store", "store", "journal"), self.chance.randrange(1_000)
         member = self._noted_member(f"gets a flipped bit in its {file}, at {place} of 1000")
+        self._harmed.add(member)
         self._cluster.rot(member, file, at_permille=place, bit=self.chance.randrange(8))
