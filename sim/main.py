@@ -104,13 +104,15 @@ def sim() -> None:
               help="Record finished seeds in this file, and skip those that it has.")  # fmt: skip
 @click.option("--fuzz", "fuzz_percent", type=click.IntRange(0, 95), metavar="PERCENT",
               help="The fuzzers' share of the CPU time.  [default: 65; 90 with --changed; "
-                   "0 with --workload, --scenario or --bug]")  # fmt: skip
+                   "0 with --workload, --scenario, --bug or --plan]")  # fmt: skip
 @click.option("--changed", is_flag=False, flag_value="HEAD", metavar="[COMMIT]",
               help="Of the fuzzers, run those of the files that differ from this commit, "
                    "or from HEAD.")  # fmt: skip
 @click.option("--shard", default="0/1", metavar="I/N",
               help="Run part I of N of the seeds; I counts from 0. `trine sim merge` joins "
                    "the files of --resume.")  # fmt: skip
+@click.option("--plan", "plan_file", type=click.Path(exists=True, dir_okay=False),
+              help="Run this plan with each seed, which then decides only the timing.")  # fmt: skip
 def run(
     seeds: int | None,
     start: int,
@@ -132,6 +134,7 @@ def run(
     fuzz_percent: int | None = None,
     changed: str | None = None,
     shard: str = "0/1",
+    plan_file: str | None = None,
 ) -> None:
     """Run seeds: for each a round of fuzzers, and a cluster under faults."""
     from sim.batches.rounds import CHANGED_PERCENT, PERCENT
@@ -145,7 +148,8 @@ def run(
         _refuse("run", f"--shard {error}")
     overrides = _overrides(workload, bug, members, engine, scenario)
     fuzzers = () if changed is None else _fuzzers_of_changes(changed)
-    usual_percent = CHANGED_PERCENT if fuzzers else 0 if workload or scenario or bug else PERCENT
+    is_narrow = workload or scenario or bug or plan_file
+    usual_percent = CHANGED_PERCENT if fuzzers else 0 if is_narrow else PERCENT
     unbounded = seeds is None and (until_bug or minutes is not None)
     batch = Batch(
         start=start,
@@ -165,7 +169,39 @@ def run(
         fuzzers=fuzzers,
         shard=own_shard,
     )
-    _run_batch(batch, jobs or _cores(), resume, html)
+    _run_batch(_with_plan(batch, plan_file) if plan_file else batch, jobs or _cores(), resume, html)
+
+
+def _with_plan(batch: Batch, plan_file: str) -> Batch:
+    """Return a batch whose seeds all run one plan. If the plan has a mistake, exit with 2."""
+    from hashlib import sha256
+
+    from attrs import evolve
+
+    if batch.is_guided or {"workload", "scenario"} & batch.overrides.keys():
+        _refuse("run", "--workload, --scenario and --guided draw plans: omit them, or omit --plan")
+    path = Path(plan_file)
+    if misplaced := _read_plan("run", path)[1]:
+        _refuse("run", misplaced)
+    digest = sha256(path.read_bytes()).hexdigest()[:16]
+    return evolve(
+        batch, plan_file=str(path.absolute()), plan_digest=digest, tier=batch.tier or 1, marks=()
+    )
+
+
+def _read_plan(command: str, path: Path) -> tuple[Plan, str]:
+    """Return a file's plan, and the words about an item after its end. Exit with 2 if invalid."""
+    from sim.generation.plan_file import misplaced_item, read_plan
+    from sim.planted import BUGS
+    from sim.runs.run import LAST_ITEMS_MS
+
+    try:
+        plan, misplaced = read_plan(path), misplaced_item(path, LAST_ITEMS_MS)
+    except (ValueError, OSError) as error:
+        _refuse(command, f"cannot read {path} as a plan: {error}")
+    if plan.options.bug and plan.options.bug not in BUGS:
+        _refuse(command, f"{path}:1: {_no_bug(plan.options.bug, BUGS)}")
+    return plan, misplaced
 
 
 def _fuzzers_of_changes(commit: str) -> tuple[str, ...]:
@@ -618,7 +654,7 @@ def _plan(
     from attrs import evolve
 
     from sim.batches.trial import without
-    from sim.generation.plan_file import options_of, read_plan
+    from sim.generation.plan_file import options_of
     from sim.runs.schedules import SCHEDULES
 
     path = Path(seed_or_plan)
@@ -628,10 +664,9 @@ def _plan(
         known = "" if path.suffix else f"; known schedules: {', '.join(SCHEDULES)}"
         _refuse("replay", f"{seed_or_plan} is not a seed, a plan file or a schedule{known}")
     else:
-        try:
-            plan = read_plan(path)
-        except (ValueError, OSError) as error:
-            _refuse("replay", f"cannot read {seed_or_plan} as a plan: {error}")
+        plan, misplaced = _read_plan("replay", path)
+        if misplaced:  # A saved plan stays valid.
+            click.echo(misplaced, err=True)
     if overrides:
         plan = evolve(plan, options=options_of(overrides, plan.options))
     return without(plan, off) if off else plan

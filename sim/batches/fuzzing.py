@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from sim.batches.findings import fuzzer_failed
+from sim.batches.findings import fuzz_command, fuzzer_failed
 from sim.batches.progress import Progress
 from sim.batches.trial import product_with
 from sim.fuzzers.catalogue import fuzz
@@ -36,6 +36,8 @@ def run_fuzzers(
                 if trace:
                     say("\n".join(fuzzed.lines()))
                 if fuzzed.broken and only is None:
+                    say(f"{name}: seed {seed} fails: {fuzzed.broken}")
+                    say(f"  shrinking it; all steps: {fuzz_command(name, seed, bug)}")
                     fuzzed = shrunk(fuzzed)
                 drawn = fuzzed if is_clean else drawn
                 if fuzzed.broken:

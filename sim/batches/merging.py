@@ -69,7 +69,7 @@ def _batch_of(file: Recorded) -> Batch:
         start=given["--start"], tier=given["--tier"], overrides=given["options"],
         off=tuple(given["--no"]), commit=given["commit"], is_guided=given["--guided"],
         fuzz_percent=given["--fuzz"], fuzzers=tuple(given["--changed"]), shard=shard,
-        marks=file.extent.marks,
+        marks=file.extent.marks, plan_digest=str(given.get("--plan") or ""),
     )  # fmt: skip
 
 

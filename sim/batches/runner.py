@@ -75,6 +75,10 @@ class Batch:
     fuzzers: tuple[str, ...] = ()
     """The only fuzzers to run; empty: all."""
     shard: Shard = field(factory=Shard)
+    plan_file: str = ""
+    """A plan that every seed runs with its own timing; "": each seed draws a plan."""
+    plan_digest: str = ""
+    """A hash of that file, so that a batch does not resume with another plan."""
 
     def parameters(self) -> dict[str, object]:
         """Return what must stay the same when the batch resumes."""
@@ -82,6 +86,7 @@ class Batch:
             "commit": self.commit, "--start": self.start, "--tier": self.tier,
             "options": dict(self.overrides), "--no": self.off, "--guided": self.is_guided,
             "--fuzz": self.fuzz_percent, "--changed": self.fuzzers, "--shard": str(self.shard),
+            "--plan": self.plan_digest or None,
         }  # fmt: skip
 
     def round_of(self, number: int) -> dict[str, int]:
@@ -93,7 +98,7 @@ class Batch:
         seed = self.start + number
         cluster = Task(
             number, seed, self.tier_of(seed), self.overrides, self.off, hash_seed=HASH_SEED,
-            keep=self.out,
+            keep=self.out, plan_file=self.plan_file, varies_plan=bool(self.plan_file),
         )  # fmt: skip
         fuzzers = self.round_of(number)
         return [evolve(cluster, fuzzers=fuzzers), cluster] if fuzzers else [cluster]
@@ -306,6 +311,8 @@ class Runner:
             self._count_cluster_run(outcome)
         if outcome.died:
             steered = None if outcome.is_round else self._steered.get(outcome.seed)
+            if self.batch.plan_file and not outcome.is_round:
+                steered = evolve(self._task(outcome.seed), keep=self.batch.out)
             if steered is not None and steered.keep:
                 outcome = evolve(outcome, kept=keep_plan(steered))
             report.died.append(outcome.seed)
@@ -344,6 +351,7 @@ class Runner:
     def _task(self, seed: int) -> Task:
         batch = self.batch
         plain = Task(0, seed, tier=batch.tier_of(seed), overrides=batch.overrides, off=batch.off)
+        plain = evolve(plain, plan_file=batch.plan_file, varies_plan=bool(batch.plan_file))
         return self._steered.get(seed, plain)
 
     def _is_over(self) -> bool:
@@ -450,7 +458,7 @@ def replay_words(batch: Batch, outcome: Outcome) -> str:
         seeds = f"--start {first} --seeds {max(outcome.fuzzers.values())}"
         return f"replay: trine sim fuzz {' '.join(outcome.fuzzers)} {seeds}"
     what = outcome.kept or str(outcome.seed)
-    if not (batch.overrides or batch.off or batch.is_guided):
+    if not (batch.overrides or batch.off or batch.is_guided or batch.plan_digest):
         what = str(outcome.seed)
     # Without the option a plan's file runs in tier 1, and a seed in its own tier.
     usual = tier_of(outcome.seed, batch.overrides) if what.isdecimal() else 1
@@ -489,7 +497,8 @@ def report_words(
             f"  different when repeated: seeds {', '.join(map(str, report.differed[:10]))}"
         )
     never = [name for name in batch.marks if not report.marks[name]]
-    lines.append(f"  marks hit: {len(batch.marks) - len(never)} of {len(batch.marks)}")
+    if not batch.plan_digest:
+        lines.append(f"  marks hit: {len(batch.marks) - len(never)} of {len(batch.marks)}")
     if never:
         lines.append(f"    never: {'; '.join(never)}")
     slow = ", ".join(f"{seed} ({took} ms)" for took, seed in reversed(report.slowest))

@@ -43,6 +43,8 @@ class Task:
     """For the seed's round of fuzzers, in place of a plan: how often each one runs."""
     reseeded: int = 0
     """Added to the seed of a directed plan: the same items then meet other timing."""
+    varies_plan: bool = False
+    """Whether `plan_file` runs with the task's seed, overrides and fault groups."""
 
     def line(self) -> str:
         """Return the task as one line."""

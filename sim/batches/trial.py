@@ -24,7 +24,7 @@ from sim.generation.encryption import with_encryption
 from sim.generation.forks import alike, forked
 from sim.generation.generate import make_plan
 from sim.generation.leadership import with_avoiding_member
-from sim.generation.plan_file import read_plan, write_plan
+from sim.generation.plan_file import options_of, read_plan, write_plan
 from sim.generation.quotas import with_quotas
 from sim.generation.variety import varied, with_drawn_scenario, with_extras
 from sim.histories.history import Fault, History
@@ -148,7 +148,11 @@ def told(verdict: Verdict) -> Found:
 def plan_for(task: Task) -> Plan:
     """Return the plan of a task."""
     if task.plan_file:
-        return read_plan(Path(task.plan_file))
+        plan = read_plan(Path(task.plan_file))
+        if not task.varies_plan:
+            return plan
+        options = options_of(task.overrides, plan.options)
+        return without(evolve(plan, seed=task.seed, options=options), task.off)
     if task.directed:
         plan = directed_plan(str(task.overrides["bug"]))
         return evolve(plan, seed=plan.seed + task.reseeded)

@@ -15,12 +15,15 @@ from typing import Final, cast
 
 from attrs import asdict, fields_dict
 
+from sim.histories.history_file import operation_of
 from sim.histories.ops import Json
 from sim.plans.fault_kinds import wrong
-from sim.plans.plan import EXTRAS, FUZZERS, Item, Options, Plan
+from sim.plans.plan import EXTRAS, FUZZERS, RAFT_ENGINES, Item, Options, Plan
 from sim.workloads.catalogue import CLIENT_INTENTS, WATCHER_INTENTS, named
 
 _FORMAT: Final = 1
+_HEAD: Final = '{"plan":1,"seed":0,"options":{}}'
+_ENGINES: Final = ("local", "perfect", *RAFT_ENGINES)
 _SHAPE: Final = (int, str, int, str, dict)
 """The types of an item's fields, in order."""
 
@@ -34,6 +37,24 @@ def read_plan(path: Path) -> Plan:
     """Read a plan. Raises ValueError with the file's name and the line's number."""
     with path.open(encoding="utf-8") as file:
         return plan_of(file, name=str(path))
+
+
+def misplaced_item(path: Path, last_items_ms: int) -> str:
+    """Name the first line of a valid plan file that cannot run at its time; "" if there is none.
+
+    Clients go on for `last_items_ms` after the faults. Drawn and shrunk plans can have such lines,
+    so reading accepts them.
+    """
+    plan, lines = read_plan(path), path.read_text(encoding="utf-8").split("\n")
+    numbers = [number for number, line in enumerate(lines, 1) if line.strip()]
+    for number, item in zip(numbers[1:], plan.items, strict=True):
+        end_ms = plan.options.duration_ms + (0 if item.who == "fault" else last_items_ms)
+        if item.time_ms >= end_ms:
+            return (
+                f"{path}:{number}: {item.do} at {item.time_ms} ms is after the end: "
+                f"choose a time below {end_ms}, or raise the option duration_ms"
+            )
+    return ""
 
 
 def lines_of(plan: Plan) -> Iterable[str]:
@@ -69,7 +90,7 @@ def options_of(values: Mapping[str, object], start: Options) -> Options:
     now: dict[str, object] = asdict(start)
     for name, value in values.items():
         if name not in now:
-            raise ValueError(f"unknown option {name!r}")
+            raise ValueError(f"unknown option {name!r}; known: {', '.join(now)}")
         old = now[name]
         given = tuple(cast(list[object], value)) if isinstance(value, list | tuple) else value
         if isinstance(old, float) and isinstance(given, int) and not isinstance(given, bool):
@@ -94,8 +115,11 @@ def _head(value: object) -> tuple[int, Options]:
     head = cast(dict[str, object], value) if isinstance(value, dict) else {}
     seed, options = head.get("seed"), head.get("options")
     if head.get("plan") != _FORMAT or type(seed) is not int or not isinstance(options, dict):
-        raise ValueError(f"the first line must have plan, seed and options: {value!r:.200}")
-    return seed, options_of(cast(dict[str, object], options), Options())
+        raise ValueError(f"the first line must have plan, seed and options, as in {_HEAD}")
+    made = options_of(cast(dict[str, object], options), Options())
+    if made.engine not in _ENGINES:
+        raise ValueError(f"unknown engine {made.engine!r}; known: {', '.join(_ENGINES)}")
+    return seed, made
 
 
 def _item(value: object) -> Item:
@@ -106,6 +130,8 @@ def _item(value: object) -> Item:
         if type(part) is not kind:
             raise ValueError(f"invalid item: {part!r:.80} is not of type {kind.__name__}")
     item = Item(*cast(tuple[int, str, int, str, dict[str, Json]], parts))
+    if item.time_ms < 0:
+        raise ValueError(f"the time {item.time_ms} is negative")
     match item.who:
         case "fault":
             if complaint := wrong(item.do, item.args):
@@ -114,12 +140,23 @@ def _item(value: object) -> Item:
             table = CLIENT_INTENTS if item.who == "client" else WATCHER_INTENTS
             intent = table.get(item.do)
             if intent is None:
-                raise ValueError(f"unknown operation of a {item.who}: {item.do!r}")
+                known = ", ".join(sorted(table))
+                raise ValueError(f"unknown operation of a {item.who}: {item.do!r}; known: {known}")
             if missing := sorted(set(intent.arguments) - set(item.args)):
                 raise ValueError(f"{item.do}: missing arguments: {', '.join(missing)}")
+            _check_arguments(item)
         case _:
             raise ValueError(f"{item.who!r} is not client, watcher or fault")
     return item
+
+
+def _check_arguments(item: Item) -> None:
+    if type(item.args.get("member", 0)) is not int:
+        raise ValueError(f"{item.do}: member must be a number")
+    if item.do == "script.ask":
+        operation_of(item.args.get("op"))
+    if item.do == "script.watch" and "key" not in item.args:
+        raise ValueError(f"{item.do}: missing arguments: key")
 
 
 OPTION_NAMES: Final = tuple(fields_dict(Options))

@@ -11,7 +11,7 @@ is null.
 import json
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, Final, NoReturn, TypeVar, cast
+from typing import Any, Final, NoReturn, TypeVar, cast, get_args
 
 from sim.histories.history import (
     NEVER_US,
@@ -82,6 +82,11 @@ def history_of(lines: Iterable[str]) -> History:
         except (ValueError, TypeError) as error:
             raise ValueError(f"line {number}: {error}") from error
     return reader.finish()
+
+
+def operation_of(value: Json) -> Op:
+    """Parse an operation. Raises ValueError, which names the valid ones."""
+    return cast(Op, _read(value, Op, "operation"))
 
 
 # ---- writing
@@ -335,10 +340,22 @@ class _Reader:
 
 # `kinds` is a union, which has no type of its own.
 def _read(value: Json, kinds: Any, name: str) -> Any:
-    read = from_json(value)
+    try:
+        read = from_json(value)
+    except ValueError as error:
+        _refuse(f"{error}; {_choices(value, kinds)}")
     if not isinstance(read, kinds) or not is_well_typed(cast(tuple[object, ...], read)):
-        _refuse(f"not a valid {name}: {json.dumps(value)[:200]}")
+        _refuse(f"not a valid {name}: {json.dumps(value)[:200]}; {_choices(value, kinds)}")
     return read
+
+
+def _choices(value: Json, kinds: Any) -> str:
+    """Return the fields of the class that a value names, or else the names of all classes."""
+    classes: tuple[Any, ...] = get_args(kinds) or (kinds,)
+    for each in classes:
+        if isinstance(value, dict) and each.__name__ in value:
+            return f"{each.__name__} takes [{', '.join(each._fields)}]"
+    return f"known: {', '.join(each.__name__ for each in classes)}"
 
 
 def _event(value: Any) -> Event:  # `_checked` validates the whole event.

@@ -76,8 +76,18 @@ POINTS: Final = (
 )  # fmt: skip
 """Where `crash_at` can end a member: a step of the driver, in both tiers, or any disk operation.
 
-Other faultpoints of `net` can be named too. A point that the member does not pass has no effect.
+A point that the member does not pass has no effect.
 """
+_OTHER_STEPS: Final = (
+    "sync", "switch", "prepare", "checkpoint", "password", "defragment", "free", "convert",
+    "repair", "pin", "read", "receive", "stage",
+)  # fmt: skip
+ALL_POINTS: Final = (
+    *POINTS,
+    *(f"{step}.{when}" for step in _OTHER_STEPS for when in ("before", "after")),
+    "repair.written",
+)
+"""With the faultpoints of `net` that a plan can name, but that are not drawn."""
 
 FAULT_KINDS: Final = (
     # ---- message
@@ -330,14 +340,20 @@ def wrong(name: str, args: Mapping[str, object]) -> str:
     """Return what is wrong with the name or arguments of a fault item; "" if it is valid."""
     kind = FAULT_KIND_BY_NAME.get(name)
     if kind is None:
-        return f"unknown fault {name!r}"
+        return f"unknown fault {name!r}; known: {', '.join(sorted(FAULT_KIND_BY_NAME))}"
     wanted = {argument.name for argument in kind.arguments}
     if odd := sorted(wanted ^ set(args)):
-        return f"{name}: missing or unknown: {', '.join(odd)}"
+        return f"{name}: missing or unknown: {', '.join(odd)}; it takes {', '.join(sorted(wanted))}"
     for argument in kind.arguments:
         if not _fits(argument, args[argument.name]):
-            return f"{name}: invalid {argument.kind} in {argument.name}: {args[argument.name]!r}"
+            known = f"; known: {', '.join(_words(argument))}" if argument.words else ""
+            given = args[argument.name]
+            return f"{name}: invalid {argument.kind} in {argument.name}: {given!r}{known}"
     return ""
+
+
+def _words(argument: Argument) -> tuple[str, ...]:
+    return ALL_POINTS if argument.name == "point" else argument.words
 
 
 def _fits(argument: Argument, value: object) -> bool:
@@ -353,7 +369,7 @@ def _fits(argument: Argument, value: object) -> bool:
         case "number", int():
             return True
         case "word", str():
-            return not argument.words or value in argument.words or argument.name == "point"
+            return not argument.words or value in _words(argument)
         case "members", list():
             return all(isinstance(each, int) and each >= 0 for each in cast(list[object], value))
         case _:

@@ -74,5 +74,5 @@ def named(workload: str) -> list[Workload]:
     """
     names = workload.split("+")
     if odd := [name for name in names if name not in WORKLOADS]:
-        raise ValueError(f"unknown workload {odd[0]!r}")
+        raise ValueError(f"unknown workload {odd[0]!r}; known: {', '.join(sorted(WORKLOADS))}")
     return [WORKLOADS[name] for name in names]

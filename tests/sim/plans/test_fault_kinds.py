@@ -43,7 +43,7 @@ def test_only_the_lying_disk_is_never_drawn() -> None:
         ("crash", {"member": 0, "down_ms": 1, "survival": "all"}, ""),
         ("crash", {"member": 0, "down_ms": 1, "survival": "some"},
          "crash: invalid word in survival"),
-        ("crash_at", {"member": 0, "point": "x.y", "hits": 1, "ms": 9, "down_ms": 1,
+        ("crash_at", {"member": 0, "point": "sync.after", "hits": 1, "ms": 9, "down_ms": 1,
                       "survival": "all"}, ""),
         ("isolate", {"member": 1}, "isolate: missing or unknown: ms"),
         ("isolate", {"member": True, "ms": 5}, "isolate: invalid member in member: True"),

@@ -1,0 +1,87 @@
+"""The files that the documents print run as described, and a mistake in one is named."""
+
+import re
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from sim.batches import fuzzing
+from sim.generation.plan_file import read_plan
+from sim.main import sim
+from sim.plans.fault_kinds import ALL_POINTS
+
+ROOT = Path(__file__).parents[2]
+BLOCKS = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/YOUR_OWN_TESTS.md").read_text(), re.S)
+PLAN = BLOCKS[0]
+
+
+@pytest.fixture(autouse=True)
+def outside_the_checkout(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def told(words, code, tool=sim):
+    result = CliRunner().invoke(tool, words.split(), catch_exceptions=False)
+    assert result.exit_code == code, result.output
+    return result.output
+
+
+def test_a_plan_runs_with_many_seeds_and_a_failing_one_is_replayed():
+    Path("p.jsonl").write_text(PLAN)
+    out = told("run --plan p.jsonl --start 5 --seeds 6 -j1 --bug any_member_answers_reads", 1)
+    kept = re.search(r"trine sim replay (\S+)", out)[1]
+    assert read_plan(Path(kept)).items == read_plan(Path("p.jsonl")).items
+    assert f"FAIL seed {read_plan(Path(kept)).seed} linear/" in out
+    assert "FAIL linear/" in told(f"replay {kept}", 1)
+
+
+def test_a_plan_is_repeated_and_merged_but_not_resumed_after_a_change():
+    Path("p.jsonl").write_text(PLAN)
+    command = "run --plan p.jsonl --seeds 2 -j1 --unseed 50 --resume batch"
+    assert "6 operations, 2 faults, 1 run again" in told(command, 0)
+    assert "6 operations" in told("merge batch", 0)
+    Path("p.jsonl").write_text(PLAN.replace("new", "newer"))
+    assert "has a batch with --plan" in told(command, 2)
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "words"),
+    [
+        ('"members"', '"nodes"', ":1: unknown option 'nodes'; known: members"),
+        ('"members":3', '"engine":"paxos"', ":1: unknown engine 'paxos'; known: .*raft"),
+        ('"members":3', '"bug":"zzz"', ":1: unknown planted bug"),
+        ("isolate", "kill", ":3: unknown fault 'kill'; known: .*crash"),
+        ("script.ask", "ask", ":2: unknown operation .*known: .*script.ask"),
+        ("Range", "Get", ":5: .*known: Range, Put"),
+        ('"old"', "7", r":2: .*Put takes \[key, value"),
+        ("[3200", "\n[6000", ":4: isolate at 6000 ms is after the end"),
+        ('"isolate",{', '"crash_at",{"point":"persist","hits":1,"down_ms":1,"survival":"all",',
+         ":3: .*known: persist.before"),
+    ],
+)  # fmt: skip
+def test_a_mistake_in_a_plan_gets_its_line_and_the_choices(right, wrong, words):
+    Path("p.jsonl").write_text(PLAN.replace(right, wrong))
+    assert re.search(words, told("run --plan p.jsonl --seeds 1", 2))
+
+
+def test_a_plan_can_name_every_faultpoint_of_a_member():
+    source = "".join(path.read_text() for path in (ROOT / "net").rglob("*.py"))
+    points = re.findall(r'faultpoint\("([\w.]+)"', source)
+    points += [f"{kind}.after" for kind in re.findall(r'\bJob\("(\w+)"', source)]
+    assert set() < set(points) <= set(ALL_POINTS)
+
+
+def test_the_small_plan_of_reading_a_seed_fails_as_the_page_says():
+    page = (ROOT / "docs/READING_A_SEED.md").read_text()
+    Path("p.jsonl").write_text(re.search(r'\{"plan".*?\n\n', page, re.S)[0])
+    assert "FAIL linear/stale-read" in told("replay p.jsonl", 1)
+
+
+def test_a_user_who_interrupts_the_shrinking_has_seen_the_failure(monkeypatch):
+    def interrupted(_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(fuzzing, "shrunk", interrupted)
+    out = told("fuzz watches --bug progress_requests_are_ignored", 1)
+    assert re.search(r"watches: seed \d+ fails: .*progress.*\n.*trine sim fuzz watches", out)
