@@ -330,18 +330,35 @@ def matrix(
 @click.argument("history", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option("--as-linear", is_flag=True, help="Judge serializable reads as linearizable.")
 def check(history: Path, as_linear: bool) -> None:
-    """Check a history.jsonl again."""
+    """Check a history.jsonl, or Jepsen's history.edn of registers."""
     from jepsen.checkers.verdict import judge
     from jepsen.workloads.catalogue import named
+    from sim.check.holes import earlier_revisions
     from sim.histories.history_file import read_history
 
     try:
+        if history.suffix == ".edn":
+            _check_registers(history)
         read = read_history(history)
-        workloads = [each.name for each in named(str(read.facts.get("workload", "")))]
+        names = str(read.facts.get("workload", ""))
+        if not names and earlier_revisions(read):
+            _refuse(f"{history}: its cluster had earlier writes: record one from the first write")
+        workloads = [each.name for each in named(names)] if names else []
         judgement = judge(read, workloads, as_linear=as_linear)
-    except ValueError as error:
+    except (ValueError, OSError) as error:
         _refuse(f"{history}: {error}")
     _show(judgement)
+
+
+def _check_registers(history: Path) -> NoReturn:
+    from jepsen.checkers.registers import judge_register, registers_of
+
+    with history.open(encoding="utf-8") as file:
+        registers = registers_of(file)
+    found = [words for calls in registers if (words := judge_register(calls))]
+    counts = f"{sum(map(len, registers))} operations, {len(registers)} registers"
+    click.echo("\n".join([*found, f"{counts}: {'not clean' if found else 'clean'}"]))
+    sys.exit(EXIT_VERDICT if found else 0)
 
 
 @jepsen.command()

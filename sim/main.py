@@ -478,6 +478,8 @@ def check(history: str) -> None:
     from sim.check.verdict import lines
     from sim.histories.history_file import read_history
 
+    if history.endswith(".edn"):
+        _refuse("check", f"for Jepsen's EDN run: trine jepsen check {history}")
     try:
         read = read_history(history)
     except (ValueError, OSError) as error:

@@ -194,6 +194,7 @@ def linearized(history: History) -> History:
 def _rows(workloads: Sequence[str], tally: Tally, found: Sequence[Finding]) -> tuple[Row, ...]:
     """Return a row for each workload and check that applies, and for each with a finding."""
     rows: list[Row] = []
+    workloads = workloads or [workload for workload, _ in tally.judged]
     places = dict.fromkeys([*workloads, CLUSTER, *(each.workload for each in found)])
     for workload in places:
         for check in CHECKS:

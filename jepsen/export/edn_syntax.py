@@ -56,6 +56,29 @@ def read(text: str) -> Edn:
     return value
 
 
+_FOREIGN: Final = re.compile(r'"(?:\\.|[^"\\])*"|#\{|[()]|;.*|[^\s,{}\[\]()";]+')
+
+
+def read_foreign(text: str) -> Edn:
+    """Return the only value in a line that another tool wrote; None for a line without one.
+
+    Lists become vectors, tags and comments are dropped, and other atoms become keywords. Raises
+    ValueError, also for a set.
+    """
+    plain = _FOREIGN.sub(_plain, text)
+    try:
+        return read(plain) if plain.strip() else None
+    except TypeError:
+        _refuse("a map has a collection as a key")
+
+
+def _plain(match: re.Match[str]) -> str:
+    token = match[0]
+    if re.fullmatch(r'[":].*|-?\d+|nil|true|false|#\{', token):
+        return token
+    return {"(": "[", ")": "]", "#": "", ";": ""}.get(token[0], f":{token}")
+
+
 @define
 class _Tokens:
     text: str

@@ -241,7 +241,8 @@ class _Reader:
                 self.history.ended_us = _integer(line, "t")
                 self.is_ended = True
             case _:
-                _refuse(f"unknown type of line: {kind!r}")
+                known = "run, invoke, ok, fail, info, watch, fault, cache, log, end"
+                _refuse(f"unknown type of line: {kind!r}; known: {known}")
 
     def finish(self) -> History:
         if self.history is None:
@@ -292,6 +293,8 @@ class _Reader:
         returned_us = NEVER_US if line["t"] is None else _integer(line, "t")
         if returned_us < call.invoked_us:
             _refuse(f"call {number} is answered before it was invoked")
+        if isinstance(result, Unknown):
+            returned_us = NEVER_US  # It can take effect after its client gave up.
         self.answered[number] = call._replace(returned_us=returned_us, result=result)
 
     def _watch(self, line: Line, history: History) -> None:

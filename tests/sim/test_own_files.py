@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from jepsen.main import jepsen
 from sim.batches import fuzzing
 from sim.generation.plan_file import read_plan
 from sim.main import sim
@@ -13,7 +14,7 @@ from sim.plans.fault_kinds import ALL_POINTS
 
 ROOT = Path(__file__).parents[2]
 BLOCKS = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/YOUR_OWN_TESTS.md").read_text(), re.S)
-PLAN = BLOCKS[0]
+PLAN, HISTORY, EDN = BLOCKS[:3]
 
 
 @pytest.fixture(autouse=True)
@@ -85,3 +86,38 @@ def test_a_user_who_interrupts_the_shrinking_has_seen_the_failure(monkeypatch):
     monkeypatch.setattr(fuzzing, "shrunk", interrupted)
     out = told("fuzz watches --bug progress_requests_are_ignored", 1)
     assert re.search(r"watches: seed \d+ fails: .*progress.*\n.*trine sim fuzz watches", out)
+
+
+@pytest.mark.parametrize("tool", [sim, jepsen])
+def test_both_tools_judge_a_history_written_by_hand(tool):
+    sound = HISTORY.replace("[],0", '[{"Kv":["k","a",2,2,1]}],1')
+    unknown = sound.replace('"ok"', '"info"', 1).replace('"PutDone":[2]', '"Unknown":["late"]')
+    for text, code, words in (
+        (HISTORY, 1, "FAIL"),
+        (sound, 0, "clean|pass"),
+        (unknown, 0, "clean|pass"),
+        (sound.replace("[2", "[1002"), 2, "from the first write"),
+        (sound.replace('"Range"', '"Get"'), 2, "line 4: .*known: Range, Put"),
+    ):
+        Path("h.jsonl").write_text(text)
+        assert re.search(words, told("check h.jsonl", code, tool))
+
+
+@pytest.mark.parametrize(
+    ("pattern", "other", "code", "words"),
+    [
+        (":timeout", "#error {:at (a.b 1.5)}", 0, "3 operations, 1 registers: clean"),
+        ("^", "{:process :nemesis, :value #{1}}\n; a note\n", 0, ": clean"),
+        (":value 2", ":value 1", 0, ": clean"),
+        (r":value (\w+|\[.*?\])", r":value [7 \1]", 0, "1 registers: clean"),
+        (r"(\d)(, :f \S+ :value )(\w+|\[.*?\])", r"\1\2[\1 \3]", 1, "2 registers: not clean"),
+        (":value 2", ":value nil", 1, "line 6: found nil, but the register held 1 or 2"),
+        (":info", ":fail", 1, "line 6: found 2"),
+        (":cas", ":add", 2, "line 3: unknown :f :add; known: :read"),
+        (":ok, :process 1", ":ok, :process 2", 2, "line 6: process 2 has no open call"),
+        (":ok", ":info", 2, "nothing to check"),
+    ],
+)
+def test_jepsens_registers_are_judged(pattern, other, code, words):
+    Path("h.edn").write_text(re.sub(pattern, other, EDN))
+    assert words in told("check h.edn", code, jepsen)

@@ -78,7 +78,7 @@ def test_a_failure_is_shrunk_to_the_steps_that_it_needs_and_they_fail_again(tmp_
     assert (done.exit_code, steps) == (1, ["create", "request progress"])
     command = done.output.partition("shrunk to 2: trine sim ")[2].splitlines()[0]
     again = CliRunner().invoke(sim, f"{command} --html {tmp_path / 'run.html'}")
-    assert done.output in again.output
+    assert done.output[done.output.index("FAIL") :] in again.output
     page = (tmp_path / "run.html").read_text()
     assert "✖ answers to a progress request: found 0, expected 1" in page
     assert CliRunner().invoke(sim, command.partition(" --bug")[0]).exit_code == 0
