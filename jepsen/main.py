@@ -84,7 +84,7 @@ def jepsen() -> None:
     "--workload",
     default="register",
     show_default=True,
-    help="Comma-separated names, or all.",
+    help="Comma-separated names, all, or FILE.py.",
 )
 @click.option(
     "--extra",
@@ -296,7 +296,10 @@ def matrix(
     from jepsen.nemesis.selection import select_nemeses
     from jepsen.runs.matrix import Cell, Matrix
     from jepsen.workloads.catalogue import named
+    from sim.workloads.own import is_file
 
+    if is_file(workload):
+        _refuse("a matrix takes no file as its workload: use trine jepsen run")
     try:
         named(workload)
         for name in nemesis.split(","):
@@ -329,20 +332,26 @@ def matrix(
 @jepsen.command()
 @click.argument("history", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option("--as-linear", is_flag=True, help="Judge serializable reads as linearizable.")
-def check(history: Path, as_linear: bool) -> None:
+@click.option("--workload", default="", metavar="FILE.PY", help="Also run this file's check.")
+def check(history: Path, as_linear: bool, workload: str = "") -> None:
     """Check a history.jsonl, or Jepsen's history.edn of registers."""
     from jepsen.checkers.verdict import judge
     from jepsen.workloads.catalogue import named
     from sim.check.holes import earlier_revisions
     from sim.histories.history_file import read_history
+    from sim.workloads.own import require_file
 
     try:
         if history.suffix == ".edn":
+            if workload:
+                _refuse("--workload needs a history.jsonl")
             _check_registers(history)
         read = read_history(history)
         names = str(read.facts.get("workload", ""))
         if not names and earlier_revisions(read):
             _refuse(f"{history}: its cluster had earlier writes: record one from the first write")
+        require_file(read, workload)
+        names = workload or names
         workloads = [each.name for each in named(names)] if names else []
         judgement = judge(read, workloads, as_linear=as_linear)
     except (ValueError, OSError) as error:
@@ -425,12 +434,13 @@ def _execute(asked: RunArguments) -> None:
     from jepsen.environment.cluster import ClusterError
     from jepsen.runs.phases import NotHealedError
     from jepsen.runs.run import NotStartedError, execute_run
+    from sim.workloads.clients import WorkloadError
 
     out = asked.out
     try:
         with _interruptible():
             judgement = execute_run(asked, click.echo)
-    except NotStartedError as error:
+    except (NotStartedError, WorkloadError) as error:
         _refuse(str(error))
     except (ClusterError, NotHealedError, OSError) as error:
         click.echo(f"the harness failed: {error}\npartial results are in {out}", err=True)

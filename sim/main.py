@@ -58,7 +58,7 @@ def _shape(command: F) -> F:
         click.option("--tier", type=click.IntRange(1, 2),
                      help="1: core and Raft engine in memory; 2: the whole member. "
                           "[default: the seed draws it; 1 for a plan or a planted bug]"),
-        click.option("--workload", default="", help="Run only this workload, from sim/workloads."),
+        click.option("--workload", default="", help="Run only this workload: a name, or FILE.py."),
         click.option("--scenario", default="",
                      help="Draw only this scenario, from sim/generation/scenarios."),
         click.option("--no", "off", type=GroupNames(), default=(),
@@ -74,7 +74,22 @@ def _shape(command: F) -> F:
     return command
 
 
+class _Commands(click.Group):
+    """Ends any command with exit code 2 at a mistake in a user's workload."""
+
+    def invoke(self, ctx: click.Context) -> object:
+        try:
+            return super().invoke(ctx)
+        except ValueError as error:
+            from sim.workloads.clients import WorkloadError
+
+            if not isinstance(error, WorkloadError):
+                raise
+            _refuse(ctx.invoked_subcommand or "run", str(error))
+
+
 @click.group(
+    cls=_Commands,
     epilog="Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or simulator error, "
     "3 a repeated seed ended differently.",
 )
@@ -471,17 +486,20 @@ def shrink(
 
 @sim.command()
 @click.argument("history", type=click.Path(exists=True, dir_okay=False), metavar="HISTORY.JSONL")
-def check(history: str) -> None:
+@click.option("--workload", default="", metavar="FILE.PY", help="Also run this file's check.")
+def check(history: str, workload: str = "") -> None:
     """Check a saved history of the simulator or of real processes."""
     from sim.check import check as judge
     from sim.check.holes import earlier_revisions
     from sim.check.verdict import lines
     from sim.histories.history_file import read_history
+    from sim.workloads.own import own_verdicts, require_file
 
     if history.endswith(".edn"):
         _refuse("check", f"for Jepsen's EDN run: trine jepsen check {history}")
     try:
         read = read_history(history)
+        require_file(read, workload)
     except (ValueError, OSError) as error:
         _refuse("check", f"cannot read {history} as a history: {error}")
     if earlier := earlier_revisions(read):
@@ -490,7 +508,7 @@ def check(history: str) -> None:
             f"the cluster of {history} had made {earlier} revisions or more before it begins: "
             "record a history from the first write of a new cluster",
         )
-    verdicts = judge(read)
+    verdicts = judge(read) + own_verdicts(workload, read)
     otherwise = "undecided" if verdicts else "clean"
     for verdict in verdicts:
         for line in lines(verdict):
@@ -611,11 +629,15 @@ def _overrides(
             _refuse("run", f"unknown scenario {scenario!r}; known: {', '.join(SCENARIOS)}")
         given["scenario"] = scenario
     if workload:
-        from sim.workloads.catalogue import WORKLOADS
+        from sim.workloads.catalogue import named
+        from sim.workloads.own import is_file
 
-        if any(part not in WORKLOADS for part in workload.split("+")):
-            known = ", ".join(sorted(WORKLOADS))
-            _refuse("run", f"unknown workload {workload!r}; known: {known}")
+        try:
+            named(workload)
+        except ValueError as error:
+            _refuse("run", str(error))
+        if is_file(workload):  # Other clients could use its keys and leases.
+            given.update(extras=[], auth=False)
         given["workload"] = workload
     if bug:
         from sim.planted import BUGS

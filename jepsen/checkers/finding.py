@@ -5,7 +5,7 @@ from typing import Final
 
 from attrs import frozen
 
-from sim.check.verdict import CHECKS as SIMULATORS, Side, Verdict, seconds
+from sim.check.verdict import CHECKS as SIMULATORS, OWN, Side, Verdict, seconds
 
 _SIMULATED: Final = ("raft-safety", "auth")
 """Checks of what only simulated clusters have: all logs, and clients that are several users."""
@@ -14,6 +14,7 @@ CHECKS: Final = (
     "order",
     "lock",
     "faults",
+    OWN,
 )
 """All checks, in the order of the verdict table."""
 WORDS: Final = {

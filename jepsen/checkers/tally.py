@@ -8,6 +8,7 @@ from attrs import asdict, field, frozen
 
 from jepsen.checkers.owners import CLUSTER, Owners, owner_of_key
 from jepsen.checkers.witnesses import has_written
+from sim.check.verdict import OWN
 from sim.histories.history import Call, History
 from sim.histories.ops import (
     Admin,
@@ -25,6 +26,7 @@ from sim.histories.ops import (
     Unknown,
 )
 from sim.workloads.append import WORKLOAD as APPEND
+from sim.workloads.own import is_file
 
 UNITS: Final[Mapping[str, str]] = {
     "linear": "operations",
@@ -116,6 +118,8 @@ def tally_of(
         judged[workload, "order" if workload == APPEND.name else "lock"] += count
     for workload, count in ends.items():
         judged[workload, "lease"] += count
+    for workload in filter(is_file, workloads):
+        judged[workload, OWN] = len(history.calls)
     for workload in (*workloads, CLUSTER):
         for check in EXPECTED_CHECKS.get(workload, ()):
             judged[workload, check] += 0
@@ -139,7 +143,7 @@ def unit(workload: str, check: str) -> str:
     """Return the unit of a count. For the cluster, "watch" counts messages without events."""
     if (workload, check) == (CLUSTER, "watch"):
         return "other watch messages"
-    return UNITS[check]
+    return "calls" if check == OWN else UNITS[check]
 
 
 def checks_of(call: Call) -> list[str]:

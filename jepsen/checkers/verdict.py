@@ -27,6 +27,7 @@ from sim.check.settings import bounds_of
 from sim.check.verdict import Side, Verdict
 from sim.histories.history import History
 from sim.histories.ops import Json, Range
+from sim.workloads.own import is_file, own_verdicts
 
 PASS: Final = "pass"
 FAIL: Final = "fail"
@@ -162,6 +163,7 @@ def judge(
     witnessed, counted = judge_witnesses(history, owners)
     listed, versions = judge_lists(history)
     found = [*seen, *by_checkers.findings(), *witnessed, *listed]
+    found += [Finding.of(name, each) for name in names for each in own_verdicts(name, history)]
     ends: Mapping[str, int] = {}
     if timeline is not None:
         early, ends = judge_expiries(history, timeline, bounds_of(history), owners)
@@ -194,7 +196,8 @@ def linearized(history: History) -> History:
 def _rows(workloads: Sequence[str], tally: Tally, found: Sequence[Finding]) -> tuple[Row, ...]:
     """Return a row for each workload and check that applies, and for each with a finding."""
     rows: list[Row] = []
-    workloads = workloads or [workload for workload, _ in tally.judged]
+    if all(map(is_file, workloads)):  # A user's keys can have the prefix of any workload.
+        workloads = [*workloads, *(workload for workload, _ in tally.judged)]
     places = dict.fromkeys([*workloads, CLUSTER, *(each.workload for each in found)])
     for workload in places:
         for check in CHECKS:

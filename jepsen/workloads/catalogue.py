@@ -5,7 +5,7 @@ from typing import Final
 
 from jepsen.workloads.lock import FENCED, LOCK
 from sim.plans.plan import Item
-from sim.workloads import bulk, catalogue
+from sim.workloads import bulk, catalogue, own
 from sim.workloads.clients import Memory, Performance
 from sim.workloads.draw import Workload
 
@@ -32,10 +32,12 @@ def perform(item: Item, memory: Memory) -> Performance:
 
 
 def named(names: str) -> list[Workload]:
-    """Parse the option --workload: names joined by "," or "+", or "all".
+    """Parse the option --workload: names joined by "," or "+", "all", or a user's file.
 
     Raises ValueError for an unknown name.
     """
+    if own.is_file(names):
+        return [own.workload_of(names)]
     if names == "all":
         return [each for each in WORKLOADS.values() if each.name not in EXPECTED_TO_FAIL]
     wanted = names.replace("+", ",").split(",")

@@ -32,6 +32,7 @@ from sim.batches.task import Found, Outcome, Task
 from sim.batches.trial import keep_plan
 from sim.generation.variety import tier_of
 from sim.histories.ops import Json
+from sim.workloads.clients import MISTAKE
 
 HASH_SEED: Final = 1
 OTHER_HASH_SEED: Final = 2
@@ -311,7 +312,9 @@ class Runner:
             self._count_cluster_run(outcome)
         if outcome.died:
             steered = None if outcome.is_round else self._steered.get(outcome.seed)
-            if self.batch.plan_file and not outcome.is_round:
+            is_mistake = outcome.died.startswith(MISTAKE)
+            self._stopping |= is_mistake
+            if (self.batch.plan_file or is_mistake) and not outcome.is_round:
                 steered = evolve(self._task(outcome.seed), keep=self.batch.out)
             if steered is not None and steered.keep:
                 outcome = evolve(outcome, kept=keep_plan(steered))

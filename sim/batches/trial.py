@@ -35,6 +35,8 @@ from sim.planted import BUGS, planted
 from sim.runs.marks import marks_of
 from sim.runs.run import Run, run
 from sim.runs.small_limits import as_long_packs, lowered_limits
+from sim.workloads.clients import MISTAKE, WorkloadError
+from sim.workloads.own import own_verdicts
 
 _SHRINKING_RUNS = 80
 """For the first failure of a round: it must end within the time limit of a task."""
@@ -100,6 +102,7 @@ def attempt(plan: Plan, *, tier: int = 1, trace: bool = False) -> Trial:
     found = (*diverged(done.divergences), *judged(done.history))
     if done.broken is not None:
         found = (*found, broken(done.broken, done.history.ended_us))
+    found = (*found, *map(told, own_verdicts(plan.options.workload, done.history)))
     if found:
         found = evolve(found[0], limits="; ".join(limits_of(plan))), *found[1:]
     for name, each in fuzzed.items():
@@ -179,6 +182,13 @@ def perform(task: Task) -> Outcome:
     """Perform a task. A failing run is repeated with a trace, and saved if the task asks for it."""
     if task.fuzzers:
         return _perform_round(task)
+    try:
+        return _perform_plan(task)
+    except WorkloadError as error:
+        return Outcome(task.number, task.seed, died=f"{MISTAKE}: {error}")
+
+
+def _perform_plan(task: Task) -> Outcome:
     began = time.process_time()
     plan = plan_for(task)
     trial = attempt(plan, tier=task.tier, trace=bool(task.trace_file))

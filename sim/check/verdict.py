@@ -22,6 +22,9 @@ CHECKS = (
 )
 """All checks, in the order of reports."""
 
+OWN = "workload"
+"""The check of a user's workload: `sim.workloads.own`."""
+
 UNDECIDED = "linear/undecided"
 """Not a violation: there is no log or complete watch, and the search for an order hit its limit."""
 
@@ -46,7 +49,7 @@ class Verdict:
     """A broken guarantee. Verdicts with the same `klass` are failures of the same kind."""
 
     check: str
-    """One of `CHECKS`."""
+    """One of `CHECKS`, or `OWN`."""
     klass: str
     """`check/what`, such as "linear/stale-read". Shrinking preserves it."""
     words: str
@@ -59,7 +62,7 @@ class Verdict:
     """When it first became visible."""
 
     def __attrs_post_init__(self) -> None:
-        assert self.check in CHECKS, f"unknown check: {self.check}"
+        assert self.check in (*CHECKS, OWN), f"unknown check: {self.check}"
         assert self.klass.startswith(f"{self.check}/"), (
             f"{self.klass} does not belong to {self.check}"
         )

@@ -19,6 +19,7 @@ from sim.histories.history_file import operation_of
 from sim.histories.ops import Json
 from sim.plans.fault_kinds import wrong
 from sim.plans.plan import EXTRAS, FUZZERS, RAFT_ENGINES, Item, Options, Plan
+from sim.workloads import own
 from sim.workloads.catalogue import CLIENT_INTENTS, WATCHER_INTENTS, named
 
 _FORMAT: Final = 1
@@ -78,6 +79,8 @@ def plan_of(lines: Iterable[str], *, name: str = "plan") -> Plan:
                 head = _head(value)
             else:
                 items.append(_item(value))
+                if items[-1].do == own.INTENT.name and not own.is_file(head[1].workload):
+                    raise ValueError(f"{own.INTENT.name} needs a Python file as option workload")
         except (ValueError, KeyError) as error:
             raise ValueError(f"{name}:{number}: {error}") from error
     if head is None:

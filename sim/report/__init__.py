@@ -22,13 +22,15 @@ def write_page(
     from sim.report.page import page
     from sim.report.scene import SIZE_BYTES_MAX, Picture, Side, Wrong
     from sim.runs.marks import marks_of
+    from sim.workloads.own import own_verdicts
 
     if (fuzzed := failed_fuzzer(trial)) is not None:
         path.write_text(fuzzer_page(fuzzed, trial.plan.options.bug), encoding="utf-8")
         return
     run = trial.run
     assert run is not None, "a trial without a run has no report"
-    judged = {(verdict.klass, verdict.time_us): verdict for verdict in check(run.history)}
+    verdicts = check(run.history) + own_verdicts(trial.plan.options.workload, run.history)
+    judged = {(verdict.klass, verdict.time_us): verdict for verdict in verdicts}
     wrongs: list[Wrong] = []
     for found in (each for each in trial.found if each.check != "fuzzer"):
         verdict = judged.get((found.klass, found.time_us))

@@ -18,6 +18,7 @@ from sim.workloads import (
     kube,
     kv,
     lease,
+    own,
     register,
     regrant,
     script,
@@ -47,6 +48,7 @@ CLIENT_INTENTS: Final[Mapping[str, Intent]] = {
         *EXTRA_INTENTS,
         *script.CLIENTS,
         *steady.INTENTS,
+        own.INTENT,
     )
 }
 
@@ -68,10 +70,12 @@ def perform(item: Item, memory: Memory) -> Performance:
 
 
 def named(workload: str) -> list[Workload]:
-    """Return the workloads of an option's value, such as "register+lease".
+    """Return the workloads of an option's value, such as "register+lease" or a user's file.
 
     Raises ValueError for an unknown name.
     """
+    if own.is_file(workload):
+        return [own.workload_of(workload)]
     names = workload.split("+")
     if odd := [name for name in names if name not in WORKLOADS]:
         raise ValueError(f"unknown workload {odd[0]!r}; known: {', '.join(sorted(WORKLOADS))}")

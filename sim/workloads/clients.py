@@ -49,6 +49,12 @@ BACKOFF_MS_MAX: Final = 400
 """Pause before the next item after a request without an answer; it doubles up to the maximum.
 Otherwise a client would spend most of its items in a second without a leader."""
 _UNREACHED: Final = Failed(NO_CONNECTION)
+MISTAKE: Final = "mistake in the workload"
+"""The fact of a history that holds the first `WorkloadError` of its clients."""
+
+
+class WorkloadError(ValueError):
+    """A mistake in a user's workload. The message names the file, and the line if there is one."""
 
 
 class Ask(NamedTuple):
@@ -353,7 +359,10 @@ class Clients:
         while True:
             try:
                 step = performance.send(reply)
-            except StopIteration:
+            except (StopIteration, WorkloadError) as end:
+                if isinstance(end, WorkloadError):
+                    # Raised from here, it would pass through the member that answered.
+                    self._recorder.history.facts.setdefault(MISTAKE, str(end))
                 slot.performance = None
                 self._scheduler.after(slot.backoff_ms, lambda: self._continue(slot))
                 return

@@ -14,7 +14,7 @@ from sim.plans.fault_kinds import ALL_POINTS
 
 ROOT = Path(__file__).parents[2]
 BLOCKS = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/YOUR_OWN_TESTS.md").read_text(), re.S)
-PLAN, HISTORY, EDN = BLOCKS[:3]
+PLAN, HISTORY, EDN, ELECTION, FENCE = BLOCKS
 
 
 @pytest.fixture(autouse=True)
@@ -121,3 +121,39 @@ def test_both_tools_judge_a_history_written_by_hand(tool):
 def test_jepsens_registers_are_judged(pattern, other, code, words):
     Path("h.edn").write_text(re.sub(pattern, other, EDN))
     assert words in told("check h.edn", code, jepsen)
+
+
+def test_the_election_fails_is_drawn_and_passes_with_its_fence(tmp_path):
+    Path("election.py").write_text(ELECTION)
+    Path("fenced.py").write_text(ELECTION.replace("guard = ()", FENCE))
+    out = told("run --workload election.py --until-bug --seeds 20 -j1", 1)
+    plan = re.search(r"trine sim replay (\S+)", out)[1]
+    assert "FAIL workload/broken" in told(f"replay {plan} --html e.html", 1)
+    assert "an old leader overwrote" in Path("e.html").read_text()
+    told(f"replay {plan} --workload fenced.py", 0)
+    check = f"check {plan.replace('.plan.', '.history.')}"
+    for tool in (sim, jepsen):
+        assert "add --workload election.py" in told(check, 2, tool)
+        assert "workload/broken" in told(f"{check} --workload election.py", 1, tool)
+
+
+@pytest.mark.parametrize(
+    ("command", "right", "wrong", "words"),
+    [
+        ("run", "GUARANTEE", "PROMISE", "must define the string GUARANTEE"),
+        ("run", "won(result):", "won(result)", "SyntaxError.*line 11"),
+        ("run -j1", "guard = ()", "assert False", "w.py:22: AssertionError"),
+        ("replay 0 --tier 2", "str(number)", "number", "w.py:19: TypeError.*steps: Ask"),
+        ("replay 0", "history.calls", "history.cals", "w.py:28: AttributeError"),
+    ],
+)
+def test_a_mistake_in_a_workload_is_no_verdict(tmp_path, command, right, wrong, words):
+    Path("w.py").write_text(ELECTION.replace(right, wrong))
+    assert re.search(words, told(f"{command} --members 1 --workload {tmp_path}/w.py", 2))
+
+
+@pytest.mark.slow
+def test_the_election_fails_on_real_processes_too():
+    Path("election.py").write_text(ELECTION)
+    command = "run --workload election.py --loopback --members 1 --time 10 --rate 20 --seed 1"
+    assert re.findall(r"(?m)^FAIL (\S+)", told(command, 1, jepsen)) == ["workload/broken"]
