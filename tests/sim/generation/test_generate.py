@@ -66,6 +66,7 @@ def test_a_plan_is_the_same_in_every_process() -> None:
 def test_over_many_seeds_every_intent_and_every_fault_occurs() -> None:
     seen = Counter(item.do for plan in plans() for item in plan.items)
     wanted = set(CLIENT_INTENTS) | set(WATCHER_INTENTS) | {d.name for d in FAULT_KINDS if d.drawn}
+    wanted.remove("own.client")  # Only a user's file draws it.
     assert wanted - set(seen) == UNDRAWN
 
 
