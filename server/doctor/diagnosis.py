@@ -139,7 +139,8 @@ def _quorum(facts: Facts) -> Iterator[Finding]:
             "Look for a slow disk, a busy machine or lost packets. On a slow network raise "
             "`--election-timeout`.",
         )  # fmt: skip
-    if voters and not voters % 2:
+    # Without a leader no member can be changed, and an empty member may not know all of them.
+    if facts.leader and voters and not voters % 2:
         yield Finding(
             "note", "voters", f"{voters} voters survive no more failures than {voters - 1}.",
             "Add a voter, or remove one.",
