@@ -193,30 +193,11 @@ class Handshakes:
     def _establish(self, shake: _Handshake) -> None:
         sock, listener = shake.sock, shake.listener
         assert isinstance(sock, ssl.SSLSocket)
-        assert listener.tls is not None
-        try:
-            names = certificate_names(sock)
-            is_guest = listener.tls.is_guest(names)
-            refusal = None if is_guest else listener.tls.refusal(names)
-        except (ValueError, ssl.SSLError) as error:
-            # OpenSSL verifies a certificate whose names are no text, or no address.
-            self._drop(shake, f"cannot read the certificate: {error}")
-            return
-        if refusal is not None:
-            self._drop(shake, refusal)
+        peer = admitted(sock, listener, shake.address)
+        if isinstance(peer, str):
+            self._drop(shake, peer)
             return
         self._forget(shake)
-        peer = PeerInfo(
-            shake.address,
-            Role.GUEST if is_guest else listener.role,
-            str(listener.url),
-            is_secure=True,
-            alpn=sock.selected_alpn_protocol(),
-            common_name=names.common_name,
-            names=names.all,
-            key=listener.tls.judged_key(names),
-            issuer_keys=tuple(map(key_fingerprint, names.chain[1:])),
-        )
         self.done.append((sock, peer))
 
     def _drop(self, shake: _Handshake, reason: str) -> None:
@@ -238,3 +219,30 @@ class Handshakes:
     def _forget(self, shake: _Handshake) -> None:
         del self.pending[shake.handle]
         self.members_pending -= shake.listener.role is Role.PEER
+
+
+def admitted(
+    secure: ssl.SSLSocket | ssl.SSLObject, listener: Listener, address: str
+) -> PeerInfo | str:
+    """Return the client of a complete handshake, or why the listener refuses it."""
+    assert listener.tls is not None
+    try:
+        names = certificate_names(secure)
+        is_guest = listener.tls.is_guest(names)
+        refusal = None if is_guest else listener.tls.refusal(names)
+    except (ValueError, ssl.SSLError) as error:
+        # OpenSSL verifies a certificate whose names are no text, or no address.
+        return f"cannot read the certificate: {error}"
+    if refusal is not None:
+        return refusal
+    return PeerInfo(
+        address,
+        Role.GUEST if is_guest else listener.role,
+        str(listener.url),
+        is_secure=True,
+        alpn=secure.selected_alpn_protocol(),
+        common_name=names.common_name,
+        names=names.all,
+        key=listener.tls.judged_key(names),
+        issuer_keys=tuple(map(key_fingerprint, names.chain[1:])),
+    )
