@@ -12,9 +12,11 @@ import sys
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 import click
+
+from sim.lives.command import Wanted, life_options, run_lives
 
 if TYPE_CHECKING:
     from sim.batches.runner import Batch, Report
@@ -380,6 +382,23 @@ def fuzz(
         names or FUZZERS, chosen, bug=bug, trace=trace, say=click.echo, only=only, html=html
     )
     sys.exit(0 if is_clean else EXIT_VERDICT)
+
+
+@sim.command()
+@life_options
+@click.option("--bug", default="", help="Enable a planted bug, from sim/planted.")
+def lives(bug: str, **options: Any) -> None:
+    """Play lives of a cluster: an operator's procedures and slips, on Trine's own commands.
+
+    Without FILE each seed draws a life. The operator does what Trine prints. A failure is shrunk.
+    """
+    from sim.lives.simulated.site import simulate
+    from sim.planted import BUGS, planted
+
+    if bug and bug not in BUGS:
+        _refuse("lives", _no_bug(bug, BUGS))
+    with planted(bug):
+        run_lives(Wanted(**options), simulate)
 
 
 @sim.command()

@@ -1,1 +1,0 @@
-"""Fuzzers of Raft: engines on disks and links, and the log, the backlog and the outbox."""

@@ -1,1 +1,0 @@
-"""Fuzzers of the data directory: which one counts, a start on it, and its replacement."""

@@ -1,1 +1,0 @@
-"""Fuzzers of what the core answers to clients: keys, watches, leases, users and limits."""

@@ -1,1 +1,0 @@
-"""Fuzzers of the links between members: dialling, greetings, messages and snapshots."""
