@@ -1,13 +1,15 @@
 """Leadership transfer, for an operator's MoveLeader or because this member shuts down.
 
 This module chooses the target and refuses requests with etcd's errors; the engine does the
-transfer. Each caller is told the result within `TRANSFER_MS`.
+transfer. Each caller is told the result within `TRANSFER_MS`, which grows with the election
+timeout.
 """
 
 from collections.abc import Callable
 
 from attrs import frozen
 
+from core.cluster.timeouts import stretched_ms
 from core.events.inputs import ChangeReceived
 from core.model.errors import BAD_TRANSFEREE, NOT_LEADER, TIMED_OUT_TRANSFER
 from net.etcd.calls import Call, InternalCall
@@ -102,8 +104,9 @@ class Leadership:
 
     def _begin(self, then: Callable[[bool], None]) -> int:
         self._token += 1
-        now_ms = self._driver.node.now_ms
-        self._pending[self._token] = _Pending(then, now_ms + TRANSFER_MS)
+        node = self._driver.node
+        limit_ms = stretched_ms(TRANSFER_MS, node.config.election_timeout_ms)
+        self._pending[self._token] = _Pending(then, node.now_ms + limit_ms)
         return self._token
 
     def _give_up_vote(self, then: Callable[[], None]) -> None:

@@ -1,11 +1,16 @@
 """Decides whether this member's disk keeps up, from the age of the writes that are not durable yet.
 
-A member *stands aside* (does not lead, and fails requests) only if a majority without it finished a
-late write long before. If it is alone, or all disks are slow, no other member would do better.
+A member gives up leading only if a majority without it finished a late write long before. If it is
+alone, or all disks are slow, no other member would do better. Its requests wait on, because their
+clients may have no other member. After half the request timeout it *stands aside*, and fails them:
+a client that has another member gets the other half for that one.
 
     from                     to           when
-    any                      LEFT_BEHIND  a write is late, and the others were much quicker with it
+    any                      PAUSED       a write is late, and the others were much quicker with it
+    PAUSED                   LEFT_BEHIND  that write is half as old as a request may become
     LEFT_BEHIND              RECOVERING   that no longer holds
+    PAUSED                   SLOW         that no longer holds; for one election timeout
+    RECOVERING               LEFT_BEHIND  in place of PAUSED
     RECOVERING, for one      SLOW         a write is late: older than an election timeout
       election timeout,      HUNG         a write is older than a request may become
       or any other           KEEPS_UP     no write was late for as long as the last one took
@@ -100,6 +105,9 @@ class DiskDelay:
         clock_ms, waited_ms = self._clock_ms, self.waited_ms
         if waited_ms >= self._election_ms:
             if self._is_left_behind():
+                if 2 * waited_ms < self._request_ms and not self.state.stands_aside:
+                    self._slow_until_ms = max(self._slow_until_ms, clock_ms + self._election_ms)
+                    return DiskState.PAUSED
                 self._behind_ms = clock_ms
                 return DiskState.LEFT_BEHIND
             # A candidate on an equally slow disk needs this long for its votes: do not disturb it.

@@ -299,7 +299,7 @@ class Driver:
                 self.writer.end_preparing()
             case PeerUp(peer) | PeerDown(peer):
                 is_up = type(given) is PeerUp
-                raft_inputs.append(raft.LinkUp(peer) if is_up else raft.LinkDown(peer))
+                raft_inputs.append(raft.LinkUp(peer) if is_up else raft.LinkDown(*given))
                 self._perform(self.node.step(core_inputs.Linked(peer, is_up)), self.node.now_ms)
             case SnapshotArrived(peer, staged):
                 self._staged_snapshots.add(staged)

@@ -54,6 +54,7 @@ class PeerDown(NamedTuple):
     """The connection to another member was lost."""
 
     peer: int
+    has_timed_out: bool = False
 
 
 class Staged(Protocol):

@@ -24,6 +24,7 @@ from typing import Protocol
 from attrs import define, evolve, field
 
 from core.cluster.incarnations import Verdict
+from core.cluster.timeouts import DEFAULT_ELECTION_MS, stretched_ms
 from net.peers import hello as say
 from net.peers.frames import HEAD_BYTES, FrameError, FrameReader, framed
 from net.peers.hello import Hello, Refusal
@@ -107,7 +108,10 @@ class PeerConnection:
     """A clock for round-trip times alone."""
     frame_bytes_max: int = FRAME_BYTES_MAX
     outbox_bytes_max: int = OUTBOX_BYTES_MAX
+    election_ms: int = field(default=DEFAULT_ELECTION_MS, kw_only=True)
     is_dialled: bool = field(init=False)
+    has_timed_out: bool = field(default=False, init=False)
+    """Whether it ended because one end was silent, which does not show that the other has died."""
     traffic: Traffic = field(factory=Traffic, init=False)
     next_deadline_ms: int = field(init=False)
     has_more: bool = field(default=False, init=False)
@@ -124,11 +128,13 @@ class PeerConnection:
     _heard_ms: int = field(init=False)
     _pinged_ms: int = field(init=False)
     _pinged_us: int = field(default=0, init=False)
+    _ping_gap_ms: int = field(default=0, init=False)
+    """The time between the last two pings."""
 
     def __attrs_post_init__(self) -> None:
         self._reader = FrameReader(self.frame_bytes_max, GREETING_BYTES_MAX)
         self._heard_ms = self._pinged_ms = self.now_ms
-        self.next_deadline_ms = self.now_ms + GREETING_MS_MAX
+        self.next_deadline_ms = self.now_ms + stretched_ms(GREETING_MS_MAX, self.election_ms)
         self.is_dialled = self.mine is not None
         if self.mine is not None:
             self._put(framed(say.HELLO, say.encode_hello(self.mine)))
@@ -196,7 +202,9 @@ class PeerConnection:
         return data
 
     def eof(self) -> None:
-        """Handle the other end's close."""
+        """Handle the other end's close. After a pause of this member, that end has timed out."""
+        if not self._is_over:
+            self.has_timed_out = max(self._ping_gap_ms, self.now_ms - self._pinged_ms) >= SILENCE_MS
         self.close(self.reason or "closed by the other end")
 
     def drain(self, now_ms: int) -> None:
@@ -209,7 +217,8 @@ class PeerConnection:
             self.next_deadline_ms = 0
         elif not self.is_open:
             self.close("it did not identify itself in time")
-        elif now_ms - self._heard_ms >= SILENCE_MS:
+        elif now_ms - self._heard_ms >= stretched_ms(SILENCE_MS, self.election_ms):
+            self.has_timed_out = True
             self.close("timed out: no message received")
         else:
             self._ping(now_ms)
@@ -339,7 +348,7 @@ class PeerConnection:
 
     def _ping(self, now_ms: int) -> None:
         if now_ms - self._pinged_ms >= PING_MS:
-            self._pinged_ms = now_ms
+            self._ping_gap_ms, self._pinged_ms = now_ms - self._pinged_ms, now_ms
             self._pinged_us = self.clock_us()
             self._put(framed(say.PING, self._pinged_us.to_bytes(8, "big")))
         self.next_deadline_ms = now_ms + PING_MS

@@ -1,6 +1,6 @@
 """Dials other members, each attempt in its own thread.
 
-A thread resolves, connects and does the TLS handshake within `DIAL_S_MAX`, then ends. There is one
+A thread resolves, connects and does the TLS handshake within `timeout_s`, then ends. There is one
 attempt at a time for each member, so there are never more threads than members. A new connection
 waits until the owner calls `deliver` in its turn. Connections without TLS leave this machine only
 if explicitly allowed.
@@ -66,6 +66,7 @@ class SocketDialler:
     """Whether a connection without TLS may leave this machine."""
     wake: Callable[[], None] = field(kw_only=True)
     """Makes the owner call `deliver` soon. The threads of the attempts call it."""
+    timeout_s: float = field(default=DIAL_S_MAX, kw_only=True)
     _finished: deque[Callable[[], None]] = field(factory=deque[Callable[[], None]], init=False)
     _lock: threading.Lock = field(factory=threading.Lock, init=False)
     _is_closed: bool = field(default=False, init=False)
@@ -111,7 +112,7 @@ class SocketDialler:
         parts = urlsplit(url)
         is_secure = parts.scheme in _SECURE
         self._check(url, parts.scheme, parts.hostname or "")
-        sock = _connect(parts.scheme, parts.hostname or "", parts.port or 0, url)
+        sock = _connect(parts.scheme, parts.hostname or "", parts.port or 0, url, self.timeout_s)
         try:
             names = CertificateNames()
             if is_secure:
@@ -147,18 +148,18 @@ class SocketDialler:
             raise DialError("connections to other machines need TLS, or --peer-plaintext")
 
 
-def _connect(scheme: str, host: str, port: int, url: str) -> socket.socket:
+def _connect(scheme: str, host: str, port: int, url: str, timeout_s: float) -> socket.socket:
     if scheme in ("unix", "unixs"):
         path = url.partition("://")[2]
         sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
-            sock.settimeout(DIAL_S_MAX)
+            sock.settimeout(timeout_s)
             sock.connect("\0" + path[1:] if path.startswith("@") else path)
         except OSError:
             sock.close()
             raise
         return sock
-    sock = socket.create_connection((host, port), timeout=DIAL_S_MAX)
+    sock = socket.create_connection((host, port), timeout=timeout_s)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_S)

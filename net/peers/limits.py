@@ -2,6 +2,9 @@
 
 An unknown peer costs at most `HALF_OPEN_MAX` connections of `GREETING_BYTES_MAX` for
 `GREETING_MS_MAX`; a certified member that misbehaves costs one frame and one outbox.
+
+`GREETING_MS_MAX`, `SILENCE_MS`, `DIAL_S_MAX` and `STALL_MS` hold at the default election timeout,
+and grow with a longer one (`core.cluster.timeouts`).
 """
 
 from typing import Final
@@ -25,6 +28,7 @@ OUTBOX_BYTES_MAX: Final = 32 << 20
 """Outbox of one member; further messages are dropped, and the engine sends them again."""
 
 PING_MS: Final = 1_000
+"""The same at every election timeout: the other end may wait only `SILENCE_MS`."""
 SILENCE_MS: Final = 3_000
 """A connection without any received byte for so long is closed."""
 RETRY_MS_MIN: Final = 50
@@ -72,8 +76,8 @@ continue."""
 STALL_MS: Final = 30_000
 """A transfer fails after its receiver was silent for this long."""
 LOAD_BYTES_PER_MS: Final = 4_000
-"""Once all is sent, the receiver also gets the time to load the snapshot at this rate, a fifth of
-the usual one."""
+"""Once all is sent, the receiver may also be silent for a load at this rate, a fifth of the usual
+one: releases up to 0.2.0 report no progress while they load."""
 NO_ROOM_AGAIN_MS: Final = 30_000
 """Delay before the store is copied again, after a copy has filled the disk."""
 DISCARD_PAUSE_MS_MIN: Final = 2_000

@@ -6,7 +6,7 @@ of an earlier link arrives on a later one. A message without a link is lost.
 """
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from net.transport.application import Codec
 from net.transport.listen import PeerInfo
@@ -37,6 +37,15 @@ class Arrivals(Protocol):
 
     def removed(self, by: int) -> None:
         """A peer reported that this member was removed from the cluster."""
+        ...
+
+
+@runtime_checkable
+class Timeouts(Protocol):
+    """`Arrivals` that tell a link that timed out from one that broke. Others get `link_down`."""
+
+    def link_timed_out(self, peer: int) -> None:
+        """A link was lost because one of its ends was silent; in place of `link_down`."""
         ...
 
 

@@ -24,6 +24,7 @@ from core.cluster.conduct import Conduct
 from core.cluster.disputes import ADVICE
 from core.cluster.incarnations import Standing, Verdict
 from core.cluster.removal import RemovalReports
+from core.cluster.timeouts import DEFAULT_ELECTION_MS
 from core.model.codec import NEWEST_KIND
 from net.observe.telemetry import Logger
 from net.peers.backoff import Backoff
@@ -55,7 +56,7 @@ from net.peers.limits import (
     STRANGER_LOG_MS,
     YIELD_MS,
 )
-from net.peers.links import Arrivals
+from net.peers.links import Arrivals, Timeouts
 from net.transport.application import Codec
 from net.transport.boundary import vital
 from net.transport.listen import PeerInfo
@@ -131,6 +132,7 @@ class Self:
     is_pinned: bool = False
     """Whether all members share one certificate, which proves only the cluster."""
     frame_bytes_max: int = FRAME_BYTES_MAX
+    election_ms: int = field(default=DEFAULT_ELECTION_MS, kw_only=True)
 
 
 @define(eq=False, repr=False)
@@ -375,7 +377,10 @@ class Mesh:
                 remote_addr=connection.info.address,
                 error=connection.reason,
             )
-        self._arrivals.link_down(member)
+        if connection.has_timed_out and isinstance(self._arrivals, Timeouts):
+            self._arrivals.link_timed_out(member)
+        else:
+            self._arrivals.link_down(member)
 
     def _check_forgotten(self, greeter: Greeter, connection: PeerConnection) -> None:
         """Pass on a refusal of release 0.1.1, if it comes from a member of this cluster."""
@@ -672,6 +677,7 @@ class Mesh:
             mine,
             clock_us=self.clock_us,
             frame_bytes_max=self.me.frame_bytes_max,
+            election_ms=self.me.election_ms,
         )
 
     def _failed(self, connection: PeerConnection) -> None:

@@ -112,11 +112,18 @@ class MemberPeers:
 
     def link_down(self, peer: int) -> None:
         """Tell driver and snapshots that a link was lost."""
-        counts = self.metrics.peer(peer)
+        self._lose_link(PeerDown(peer))
+
+    def link_timed_out(self, peer: int) -> None:
+        """Tell driver and snapshots that a link was lost to silence."""
+        self._lose_link(PeerDown(peer, has_timed_out=True))
+
+    def _lose_link(self, down: PeerDown) -> None:
+        counts = self.metrics.peer(down.peer)
         counts.is_active = 0
         counts.disconnected_total += 1
-        self._inputs.append(PeerDown(peer))
-        self.snapshots.link_down(peer)
+        self._inputs.append(down)
+        self.snapshots.link_down(down.peer)
 
     def arrived(self, peer: int, channel: int, body: bytes) -> None:
         """Check a message and pass it on; a malformed one closes the link."""

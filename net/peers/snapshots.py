@@ -14,6 +14,7 @@ from typing import TypeVar, cast
 
 from attrs import Factory, define, field, frozen
 
+from core.cluster.timeouts import stretched_ms
 from core.model.incremental import IncrementalJob, Steps
 from core.mvcc.state import State
 from net.disk import DiskFull
@@ -90,11 +91,11 @@ class _Sending:
     due_ms: int = 0
     """Earliest time of the next read."""
 
-    def has_stalled(self, now_ms: int) -> bool:
+    def has_stalled(self, now_ms: int, election_ms: int) -> bool:
         """Whether the transfer makes no progress although the link is up: a disk may hang."""
         outgoing = self.outgoing
         loading_ms = outgoing.offer.size_bytes // LOAD_BYTES_PER_MS if outgoing.is_sent else 0
-        return now_ms - self.heard_ms >= STALL_MS + loading_ms
+        return now_ms - self.heard_ms >= stretched_ms(STALL_MS, election_ms) + loading_ms
 
 
 @define(eq=False, repr=False)
@@ -183,7 +184,7 @@ class Snapshots:
             self._usual.observe(now_ms, served(self.driver.metrics))
         due = None
         for peer, sending in list(self._sending.items()) if self._sending else ():
-            if sending.has_stalled(now_ms):
+            if sending.has_stalled(now_ms, self.driver.node.config.election_timeout_ms):
                 self._say(peer, Stop(sending.outgoing.offer.stream))
                 self._sent(peer, well=False)
             elif sending.due_ms <= now_ms:
@@ -300,15 +301,23 @@ class Snapshots:
         file = self.stager.disk.open(path, writable=False)
         return Kept(copy, Sealing(file, checks=self.stager.vfs is None))
 
-    def _run_in_jobs(self, kind: str, slices: int, work: IncrementalJob[T], then: Then) -> None:
+    def _run_in_jobs(
+        self,
+        kind: str,
+        slices: int,
+        work: IncrementalJob[T],
+        then: Then,
+        progressed: Callable[[], None] = lambda: None,
+    ) -> None:
         """Run work as jobs of `slices` slices each, so that other jobs run in between.
 
-        `then` gets the result, or the error of a full disk.
+        `then` gets the result, or the error of a full disk. `progressed` is called between jobs.
         """
 
         def stepped(is_over: object) -> None:
             if is_over is False:
-                self._run_in_jobs(kind, slices, work, then)
+                progressed()
+                self._run_in_jobs(kind, slices, work, then, progressed)
             else:
                 then(work.result if is_over is True else is_over)
 
@@ -603,8 +612,12 @@ class Snapshots:
                 self._say(peer, End(offer.stream, True))
             self.give(SnapshotArrived(peer, StagedStore(self, result, result.state.applied_term)))
 
+        def progressed() -> None:
+            if receiving.peer and not receiving.part.waits_for_disk:
+                self._say(peer, SnapshotWritten(offer.stream, offer.size_bytes))
+
         work = IncrementalJob(self.stager.staging(receiving.part))
-        self._run_in_jobs("stage", LOAD_SLICES, work, staged)
+        self._run_in_jobs("stage", LOAD_SLICES, work, staged, progressed)
 
     # The engine's decision.
 

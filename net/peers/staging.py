@@ -47,12 +47,15 @@ class Part:
         "disk",
         "path",
         "size_bytes",
+        "waits_for_disk",
     )
 
     def __init__(self, disk: Disk, path: str, size_bytes: int) -> None:
         self.disk = disk
         self.path = path
         self.size_bytes = size_bytes
+        self.waits_for_disk = False
+        """Whether all is loaded, and only the disk is not done: further slices are no progress."""
         self._file: File | None = None
         self._writeback: Writeback | None = None
         self._written = 0
@@ -106,6 +109,7 @@ class Part:
     def written_out(self) -> Steps[None]:
         """Wait, in slices, until `finish` has little left to write."""
         while self._writeback is not None and not self._writeback.has_caught_up(_WAIT_S):
+            self.waits_for_disk = True
             yield
 
     def finish(self) -> None:

@@ -5,6 +5,7 @@
                                      <--  ACCEPT offset    what it has of this same snapshot
     CHUNK offset, bytes ...          -->                   the last 32 bytes are the SHA-256
                                      <--  TAKEN offset     written up to here: moves the window
+                                     <--  TAKEN size       again and again while its load goes on
                                      <--  END well         durable and complete, or refused
     STOP                             -->                   the sender aborts
 

@@ -20,6 +20,7 @@ from typing import Protocol
 
 from attrs import define, field
 
+from core.cluster.timeouts import stretched_ms
 from core.model.ids import Index, Term
 from net.raft.messages import encode_append, encode_entries
 from net.raft.progress import Progress
@@ -111,7 +112,12 @@ class Backlog:
         if (hold := self._holds.get(member)) is not None:
             hold.is_in_transfer = False
             if succeeded or hold.ends_ms is None:
-                hold.ends_ms = self.replica.now_ms + STALL_MS
+                hold.ends_ms = self._stalls_at_ms()
+
+    def _stalls_at_ms(self) -> int:
+        """Return when a hold ends unless its follower makes progress from now on."""
+        replica = self.replica
+        return replica.now_ms + stretched_ms(STALL_MS, replica.config.timing.election_ms)
 
     def release(self) -> None:
         """End all holds."""
@@ -129,7 +135,7 @@ class Backlog:
         for member, hold in list(holds.items()):
             match = progress[member].match
             if match > hold.index:
-                hold.index, hold.is_in_transfer, hold.ends_ms = match, False, now_ms + STALL_MS
+                hold.index, hold.is_in_transfer, hold.ends_ms = match, False, self._stalls_at_ms()
             held_bytes = sum(size for index, size in cuts if index > hold.index)
             is_too_large = held_bytes > self.replica.config.backlog_bytes or (
                 hold.spares_snapshot and held_bytes + self.replica.log.size_bytes > self.worth_bytes

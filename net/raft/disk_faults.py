@@ -83,10 +83,11 @@ class DiskFaults:
         """Note whether the disk keeps up. A leader that the others leave behind steps down."""
         replica = self.replica
         replica.room.set_disk(state)
-        is_in_the_way = state is DiskState.LEFT_BEHIND and replica.role is LEADER
+        is_in_the_way = state.is_behind and replica.role is LEADER
         if is_in_the_way and self._stepping_down.is_due():
             self._stepping_down.name_successor()
             replica.record_cause(Cause.DISK_STALLED)
+            self.roles.keep_proposals()  # The followers have them, and the disk may only pause.
             self.roles.resign()
 
     def limit_memory(self) -> None:

@@ -209,7 +209,8 @@ class RaftEngine:
             case raft.LinkUp(peer) | raft.LinkDown(peer):
                 is_up = isinstance(given, raft.LinkUp)
                 self._leader.link_changed(peer, is_up=is_up)
-                self._follower.link_changed(peer, is_up=is_up)
+                has_timed_out = isinstance(given, raft.LinkDown) and given.has_timed_out
+                self._follower.link_changed(peer, is_up=is_up, has_timed_out=has_timed_out)
             case raft.PersistRefused():
                 self._disk_faults.persist_refused(given)
             case raft.DiskRoom():

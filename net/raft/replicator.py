@@ -49,6 +49,8 @@ class LinkDown(NamedTuple):
     """The connection to a peer was lost."""
 
     peer: int
+    has_timed_out: bool = False
+    """Whether one end was only silent. A link that breaks suggests that the peer has died."""
 
 
 class Propose(NamedTuple):
@@ -108,10 +110,17 @@ class DiskState(Enum):
     """A write has waited for an election timeout, but the others commit nothing either."""
     HUNG = "hung"
     """As `SLOW`, but for so long that writes time out."""
-    LEFT_BEHIND = "left behind"
+    PAUSED = "paused"
     """A write has waited for an election timeout, and the other members commit without it."""
+    LEFT_BEHIND = "left behind"
+    """As `PAUSED`, but for so long that requests should go to another member."""
     RECOVERING = "recovering"
     """It was `LEFT_BEHIND` within the last election timeout."""
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether the others commit while this disk does not: the member must not lead."""
+        return self in (DiskState.PAUSED, DiskState.LEFT_BEHIND)
 
     @property
     def stands_aside(self) -> bool:

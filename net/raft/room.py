@@ -27,7 +27,7 @@ MESSAGE_BYTES = 256
 NEEDED_ELECTIONS = 3
 """Election timeouts without progress after which the member's disk is needed; a restart of another
 member takes less."""
-_LEFT_BEHIND = DiskState.LEFT_BEHIND
+_KEEPS_UP = DiskState.KEEPS_UP
 
 
 @define
@@ -64,7 +64,7 @@ class Room:
     @property
     def is_limited(self) -> bool:
         """Whether the disk is full or hangs, so that a follower must check `takes` first."""
-        return self.space is HELD_IN_MEMORY or self.disk is _LEFT_BEHIND
+        return self.space is HELD_IN_MEMORY or (self.disk is not _KEEPS_UP and self.disk.is_behind)
 
     def lose(self, now_ms: int, held_bytes: int) -> None:
         """Note that the disk is full, with entries of this size that are in memory alone."""

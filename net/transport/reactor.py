@@ -129,8 +129,13 @@ class Reactor:
         now_ms: Callable[[], int],
         date: Callable[[], str] | None = None,
         boundary: Boundary = NO_BOUNDARY,
+        peer_sniff_ms: int = SNIFF_MS_MAX,
     ) -> None:
-        """A fault in a codec that `boundary` absorbs closes its connection."""
+        """A fault in a codec that `boundary` absorbs closes its connection.
+
+        `peer_sniff_ms`: how long a connection on a peer port may take for its first byte.
+        """
+        self._peer_sniff_ms = peer_sniff_ms
         self._boundary = boundary
         self._sockets = sockets
         self._application = application
@@ -361,7 +366,8 @@ class Reactor:
             connection = self._open(link, self._http1(peer, now_ms))
         else:
             connection = self._open(link, None)
-            connection.deadline_ms = now_ms + SNIFF_MS_MAX
+            sniff_ms = self._peer_sniff_ms if peer.role is Role.PEER else SNIFF_MS_MAX
+            connection.deadline_ms = now_ms + sniff_ms
         if self._stop_ms is not None:
             self._drain(connection)
         else:

@@ -31,7 +31,7 @@ class DiskReports:
             log.error("the disk does not complete a sync, and no other members can commit without "
                       "it: writes wait or time out. Check the disk; the member resumes by itself",
                       waited_ms=waited_ms)  # fmt: skip
-        elif state is DiskState.SLOW and not self._logged:
+        elif state in (DiskState.SLOW, DiskState.PAUSED) and not self._logged:
             log.warn_every(SLOW_LOG_MS, "slow fdatasync: writes wait for this disk; move other "
                            "work off it, or use a faster one", waited_ms=waited_ms)  # fmt: skip
         elif state is DiskState.KEEPS_UP and self._logged:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from core.cluster.timeouts import stretched_ms
 from core.model.limits import shortest_lease_s
 from net.etcd.application import MemberApplication
 from net.etcd.auth import AuthService
@@ -28,7 +29,7 @@ from net.observe.metrics import Metrics
 from net.observe.slow_requests import SlowLog
 from net.observe.telemetry import DEBUG, Logger
 from net.transport.boundary import Boundary
-from net.transport.reactor import Reactor
+from net.transport.reactor import SNIFF_MS_MAX, Reactor
 from net.transport.sockets import Sockets
 from net.transport.syncer import password_thread
 from server.configuration.config import Config
@@ -113,6 +114,7 @@ def assemble(
     reactor = Reactor(
         sockets, MemberApplication(loop, port, peers), log,
         now_ms=platform.now_ms, date=platform.date, boundary=boundary,
+        peer_sniff_ms=stretched_ms(SNIFF_MS_MAX, config.election_ms),
     )  # fmt: skip
     departures = _departures(config, opened, handle, reactor, log)
     if peers is not None:

@@ -9,6 +9,7 @@ from random import Random
 
 from attrs import frozen
 
+from core.cluster.timeouts import stretched_ms
 from core.model.ids import Index
 from core.model.members import Member
 from net.etcd.maintenance import Maintenance
@@ -19,7 +20,7 @@ from net.observe.telemetry import SILENT, Logger
 from net.peers.dial import Adopt, SocketDialler
 from net.peers.hello import Contact
 from net.peers.identity import hosts, is_loopback
-from net.peers.limits import CALL_MS
+from net.peers.limits import CALL_MS, DIAL_S_MAX
 from net.peers.mesh import Dialler, Mesh, Self
 from net.peers.peers import MemberPeers
 from net.peers.snapshots import Snapshots
@@ -232,6 +233,7 @@ def socket_dialler(
         adopt,
         config.peer_plaintext,
         wake=wake,
+        timeout_s=stretched_ms(int(DIAL_S_MAX * 1000), config.election_ms) / 1000,
     )
 
 
@@ -248,7 +250,13 @@ def peers_over(
 ) -> MemberPeers:
     """Return the other members of a running one, over the connections that `dialler` opens."""
     identity = opened.identity
-    me = Self(identity.cluster_id, identity.member_id, bits(64), config.peer_pinned)
+    me = Self(
+        identity.cluster_id,
+        identity.member_id,
+        bits(64),
+        config.peer_pinned,
+        election_ms=config.election_ms,
+    )
     first = first_contacts(config, restored_for(opened.driver.store))
     roster = LogRoster(opened.driver, first)
     greeter, changed = opened.greeter, maintenance.on_directory_change

@@ -19,6 +19,7 @@ import attrs
 import trio
 from attrs import evolve, field, frozen
 
+from core.cluster.timeouts import stretched_ms
 from core.node import NodeConfig
 from net.disk import RealDisk, RealLock, keep_private
 from net.encryption.keys import Keyring
@@ -30,6 +31,7 @@ from net.observe.metrics import Metrics
 from net.observe.telemetry import SILENT, Logger
 from net.transport.application import Codec
 from net.transport.boundary import NO_BOUNDARY, Boundary
+from net.transport.handshake import HANDSHAKE_TIMEOUT_S
 from net.transport.listen import (
     Listener,
     ListenError,
@@ -213,7 +215,10 @@ class OsPlatform:
         self._urls = bound[len(bound) - len(wanted) :]  # The control socket, if any, is first.
         self._socket_files = [each.url.path for each in listeners if each.url.path]
         self._manager.client_urls = self._urls[: len(config.listen_client)]
-        self._sockets = EpollSockets(listeners, log, boundary=boundary)
+        handshake_s = stretched_ms(int(HANDSHAKE_TIMEOUT_S * 1000), config.election_ms) / 1000
+        self._sockets = EpollSockets(
+            listeners, log, handshake_timeout_s=handshake_s, boundary=boundary
+        )
         return self._sockets
 
     def _forget_last_run(self) -> None:

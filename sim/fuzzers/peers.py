@@ -7,6 +7,7 @@ from typing import Final
 
 from attrs import define, field
 
+from core.cluster.timeouts import stretched_ms
 from net.peers.hello import SNAPSHOT, Contact
 from net.peers.limits import DIAL_S_MAX, GREETING_MS_MAX, RETRY_MS_MAX, SILENCE_MS, STEADY_MS
 from net.transport.listen import PeerInfo
@@ -66,7 +67,11 @@ class PeersFuzzer(Fuzzer):
         """How many links were established, counted at each end."""
         self.heard: set[int] = set()
         """The numbers of the links whose messages have arrived."""
-        self._members = [_Member(self, number) for number in range(size)]
+        usual_ms = self.pick(1_000, 300, 5_000, 5_000)
+        self._members = [
+            _Member(self, number, self.pick(usual_ms, usual_ms, 1_000)) for number in range(size)
+        ]
+        self._election_ms = max(each.election_ms for each in self._members)
         self._undo: list[partial[None]] = []
         self.wires.hosts.update(enumerate(self._members))
         for member in self._members:
@@ -83,7 +88,7 @@ class PeersFuzzer(Fuzzer):
             self._heal()
         for member in self._members:
             member.start()
-        self._pass(_WHOLE_MS)
+        self._pass(stretched_ms(_WHOLE_MS, self._election_ms))
         links = self.links
         self._pass(STEADY_MS)
         same("links that were made anew without a fault", self.links - links, 0)
@@ -97,12 +102,29 @@ class PeersFuzzer(Fuzzer):
             for peer, link in member.up.items():
                 sent = self._members[peer - 1].up[member.number + 1].sent
                 same(f"messages from {peer} to {member.number + 1}", link.got, sent)
+        self._stall()
         self._go_silent()
+
+    def _stall(self) -> None:
+        """A member stands still for one and a half of the shortest election timeout."""
+        links, slow = self.links, self.pick(*self._members)
+        stall_ms = 3 * min(each.election_ms for each in self._members) // 2
+        self.note(slow.number + 1, "stalls for", stall_ms, "ms")
+        slow.pause(1)
+        self._pass(stall_ms)
+        slow.pause(-1)
+        self._pass(2_000)
+        kept = self.links - links, [len(each.up) for each in self._members]
+        size = len(self._members)
+        same("new and open links after a stall", kept, (0, [size - 1] * size))
 
     def _go_silent(self) -> None:
         gone, *others = self._members
+        for each in others:
+            each.timed_out.clear()
         gone.end(has_power=False)
-        self._pass(_NOTICED_MS)
+        self._pass(stretched_ms(_NOTICED_MS, self._election_ms))
+        same("links that timed out", [each.timed_out for each in others], [[1]] * len(others))
         same("links to a machine without power", [each for each in others if 1 in each.up], [])
 
     def _pair(self) -> tuple[int, int]:
@@ -177,8 +199,10 @@ class PeersFuzzer(Fuzzer):
 class _Member:
     """A machine with a mesh, and the `net.peers.links.Arrivals` that checks what it reports."""
 
-    def __init__(self, run: PeersFuzzer, number: int) -> None:
+    def __init__(self, run: PeersFuzzer, number: int, election_ms: int) -> None:
         self.number = number
+        self.election_ms = election_ms
+        self.timed_out: list[int] = []
         self.up: dict[int, _Link] = {}
         self.accepted: list[End] = []
         self._run = run
@@ -194,6 +218,7 @@ class _Member:
             self._links = Links1(
                 run.wires, self.number, run.roster, None,
                 arrivals=self, bits=run.chance.getrandbits, wake=self._wake,
+                election_ms=self.election_ms,
             )  # fmt: skip
             self._wake()
 
@@ -260,6 +285,10 @@ class _Member:
     def link_down(self, peer: int) -> None:
         self._run.note(self.number + 1, "loses its link to", peer)
         assert self.up.pop(peer, None) is not None, "a link ends that was not reported"
+
+    def link_timed_out(self, peer: int) -> None:
+        self.timed_out.append(peer)
+        self.link_down(peer)
 
     def arrived(self, peer: int, channel: int, body: bytes) -> None:
         link, lane = self.up.get(peer), channel == SNAPSHOT

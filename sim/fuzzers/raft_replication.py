@@ -68,7 +68,7 @@ class ReplicationRules:
         if step.role.is_leader or role.is_leader:
             self._note(step)
             self._check_leadership(step)
-        if step.role.is_leader and step.inputs[0] is DiskState.LEFT_BEHIND:
+        if step.role.is_leader and step.inputs[0] in (DiskState.PAUSED, DiskState.LEFT_BEHIND):
             self._check_trials(step)
         if not role.is_leader:
             if self._is_own:

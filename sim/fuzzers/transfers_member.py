@@ -96,6 +96,8 @@ class _Part:
     damaged_at: list[int]
     """The offsets of the damaged chunks that it got."""
     written_ms: int
+    has_sender: bool = True
+    """Whether its sender still waits for reports."""
 
 
 class TransferMember:
@@ -204,6 +206,8 @@ class TransferMember:
             job, then = self.snapshots.jobs.pop(0)
             result = self._result_of(job.run)
             self._result = partial(then, result)
+            if job.kind == "stage" and result is False:
+                self._result = partial(self._reporting_progress, self._result)
             if job.kind == "pin":
                 self._result = partial(self._watching_copies, self._result)
             if isinstance(result, Kept) and result.pin is not None:
@@ -214,6 +218,13 @@ class TransferMember:
         else:
             return False
         return True
+
+    def _reporting_progress(self, step: Callable[[], None]) -> None:
+        step()
+        part = self._part
+        assert part is not None, "it loads what it has not accepted"
+        is_known = part.written_ms == self._now_ms or not part.has_sender
+        assert is_known, "its load goes on, and the sender takes the transfer for stalled"
 
     def _result_of(self, job: Callable[[], object]) -> object:
         faults = self._disk.faults
@@ -253,12 +264,16 @@ class TransferMember:
             if isinstance(message, Accept | AcceptPacked):
                 request.sent_bytes = message.offset
             request.may_end = isinstance(message, End)
+        if isinstance(message, Stop) and part and part.sender == peer:
+            part.has_sender &= part.offer.stream != message.stream
         self.snapshots.arrived(peer, body)
 
     def link_down(self, peer: int) -> None:
         """Lose the link to a member."""
         if peer in self._requests:
             self._requests[peer].may_end = True
+        if self._part is not None and self._part.sender == peer:
+            self._part.has_sender = False
         self.snapshots.link_down(peer)
         assert peer not in self._requests, "a transfer outlives its link"
 

@@ -27,7 +27,7 @@ from core.requests.long_reads import LongReads
 from core.watch.hub import WatchHub
 from net.etcd import maintenance
 from net.journal import Journal, recovery
-from net.peers import dial, stream
+from net.peers import connection as peer_connection, dial, stream
 from net.peers.connection import PeerConnection
 from net.peers.mesh import Mesh
 from net.peers.snapshots import Snapshots
@@ -286,6 +286,32 @@ def received_parts_are_kept() -> Generator[None]:
         return tick(snapshots, now_ms)
 
     with swapped(Snapshots, "tick", hopeful):
+        yield
+
+
+@found_by("peers", seed=8, budget=40)
+def silence_ignores_election_timeout() -> Generator[None]:
+    """A link ends after 3 s of silence, however long the election timeout is."""
+
+    def fixed(default_ms: int, _election_ms: int) -> int:
+        return default_ms
+
+    with swapped(peer_connection, "stretched_ms", fixed):
+        yield
+
+
+@found_by("transfers", seed=7, budget=20)
+def loads_report_no_progress() -> Generator[None]:
+    """A member is silent while it loads a snapshot, so that its sender gives up a slow load."""
+    say = Snapshots._say
+
+    def quiet(snapshots: Snapshots, peer: int, message: stream.Message) -> None:
+        receiving = snapshots._receiving
+        is_loading = receiving is not None and receiving.incoming.is_whole
+        if not (is_loading and isinstance(message, stream.SnapshotWritten)):
+            say(snapshots, peer, message)
+
+    with swapped(Snapshots, "_say", quiet):
         yield
 
 

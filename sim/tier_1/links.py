@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
+from core.cluster.timeouts import DEFAULT_ELECTION_MS
 from net.observe.telemetry import SILENT
 from net.peers.greeter import Greeter
 from net.peers.hello import Contact
@@ -37,8 +38,10 @@ class Links1:
         bits: Callable[[int], int],
         wake: Callable[[], None],
         on_directory_change: Callable[[], None] = lambda: None,
+        election_ms: int = DEFAULT_ELECTION_MS,
     ) -> None:
-        me, dialler = Self(CLUSTER_ID, number + 1, bits(64)), WireDialler(wires, number, self._open)
+        me = Self(CLUSTER_ID, number + 1, bits(64), election_ms=election_ms)
+        dialler = WireDialler(wires, number, self._open)
         self.mesh = Mesh(
             me,
             roster,

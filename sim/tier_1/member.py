@@ -695,6 +695,9 @@ class _Arrivals:
     def link_down(self, peer: int) -> None:
         self._member.link_down(peer - 1)
 
+    def link_timed_out(self, peer: int) -> None:
+        self._member.give(PeerDown(peer, has_timed_out=True))
+
     def arrived(self, peer: int, channel: int, body: bytes) -> None:
         member = self._member
         if channel != SNAPSHOT_CHANNEL:

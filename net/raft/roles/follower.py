@@ -330,8 +330,8 @@ class Follower:
         self._unanswered.clear()
         self._appended.clear()
 
-    def link_changed(self, peer: int, *, is_up: bool) -> None:
-        """Handle a link that was opened or lost. Losing the leader's hastens an election."""
+    def link_changed(self, peer: int, *, is_up: bool, has_timed_out: bool = False) -> None:
+        """Handle a link that was opened or lost. A break of the leader's hastens an election."""
         replica = self.replica
         (self.linked.add if is_up else self.linked.discard)(peer)
         self.forget_rival(peer)
@@ -341,7 +341,7 @@ class Follower:
             self.leader_relinked(peer)
         elif peer == replica.leader:
             self.drop_forwarded()
-            if replica.config.hurries:
+            if replica.config.hurries and not has_timed_out:
                 self.elections.lost_link(replica.now_ms)
 
     def leader_relinked(self, peer: int) -> None:

@@ -10,7 +10,7 @@ from core.events.effects import Reply
 from core.events.inputs import CommandReceived, QueryReceived, WatchOpened
 from core.events.watch_types import WatchStream
 from core.model.answers import LeaseKeepAliveAnswer, PutAnswer, RangeAnswer
-from core.model.errors import NO_LEADER, TIMED_OUT
+from core.model.errors import NO_LEADER, TIMED_OUT, TIMED_OUT_LEADER
 from core.model.operations import LeaseGrant, LeaseKeepAlive, Put, Range
 from net.event_loop.disk_space import DiskHooks
 from net.raft import room
@@ -94,7 +94,7 @@ def test_a_leader_whose_disk_hangs_hands_over_and_no_renewed_lease_ends(world: P
 
 
 @pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
-def test_it_fails_requests_at_once_proposes_none_of_them_later_and_resumes(
+def test_it_fails_requests_in_the_end_proposes_none_of_them_later_and_resumes(
     world: PeerWorld, place: int
 ) -> None:
     hung, other = roles(world)[place], roles(world)[2]
@@ -106,8 +106,11 @@ def test_it_fails_requests_at_once_proposes_none_of_them_later_and_resumes(
     proposed = send(hung, Put(b"k", b"first"))
     run(world, 100)
     waiting = [proposed, send(hung, Put(b"k", b"stale")), send(hung, Range(b"k"))]
-    run(world, 1_500)
-    assert [answer(hung, each) for each in waiting] == [TIMED_OUT, NO_LEADER, NO_LEADER]
+    run(world, 3_000)
+    assert [answer(hung, each) for each in waiting] == [None] * 3
+    run(world, 1_000)
+    unknown = TIMED_OUT if place else TIMED_OUT_LEADER
+    assert [answer(hung, each) for each in waiting] == [unknown, NO_LEADER, NO_LEADER]
     hung.given.append(WatchOpened(late, 0, True))
     assert [ask(hung, each) for each in (Put(b"k", b"stale"), Range(b"k"))] == [NO_LEADER] * 2
     assert hung.ended == [(late, NO_LEADER)]
@@ -117,16 +120,40 @@ def test_it_fails_requests_at_once_proposes_none_of_them_later_and_resumes(
     assert type(ask(other, Put(b"k", b"new"))) is PutAnswer
     hung.hangs = False
     run(world, 1_200)
-    assert told == [DiskState.LEFT_BEHIND, DiskState.RECOVERING, DiskState.KEEPS_UP]
+    assert told == [
+        DiskState.PAUSED,
+        DiskState.LEFT_BEHIND,
+        DiskState.RECOVERING,
+        DiskState.KEEPS_UP,
+    ]
     assert value(hung) == [b"new"]
     assert type(ask(hung, Put(b"k", b"again"))) is PutAnswer
 
 
-def test_one_sync_of_two_election_timeouts_ends_no_watch(world: PeerWorld) -> None:
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+@pytest.mark.parametrize("pause_ms", [1_500, 2_800])
+def test_requests_wait_through_a_short_pause_and_the_others_do_not(
+    world: PeerWorld, place: int, pause_ms: int
+) -> None:
+    paused, other = roles(world)[place], roles(world)[2]
+    paused.hangs = True
+    tokens = [send(paused, Put(b"k", b"first"))]
+    run(world, pause_ms - 100)
+    assert type(ask(other, Put(b"other", b"v"))) is PutAnswer
+    tokens += [send(paused, Put(b"k", b"second")), send(paused, Range(b"k"))]
+    run(world, STEP_MS)
+    assert (state(paused), paused.is_leader) == (DiskState.PAUSED, False)
+    paused.hangs = False
+    run(world, 300)
+    assert [type(answer(paused, each)) for each in tokens] == [PutAnswer, PutAnswer, RangeAnswer]
+    assert value(paused) == [b"second"]
+
+
+def test_one_sync_of_four_election_timeouts_ends_no_watch(world: PeerWorld) -> None:
     leader, slow, _ = roles(world)
     slow.given.append(WatchOpened(WatchStream(), 0, True))
     slow.hangs = True
-    ask(leader, Put(b"k", b"v"), 2_000)
+    ask(leader, Put(b"k", b"v"), 4_000)
     assert state(slow).stands_aside
     slow.hangs = False
     run(world, 3_000)
@@ -140,7 +167,7 @@ def test_a_leader_on_the_only_slow_disk_hands_over_once(world: PeerWorld) -> Non
     for _ in range(20):
         ask(other, Put(b"k", b"v"), 300)
     assert (slow.is_leader, terms(world)) == (False, {before + 1})
-    assert state(slow).stands_aside
+    assert type(ask(slow, Put(b"k", b"own"), 3_500)) is PutAnswer
 
 
 @pytest.mark.parametrize("sync_ms", [(1_200, 1_200), (900, 2_000)])

@@ -107,6 +107,19 @@ def test_a_silent_connection_is_given_up_and_made_anew() -> None:
     assert [what for what, *_ in world.nodes[2].told] == ["up", "down", "up"]
 
 
+@pytest.mark.parametrize(("paused_ms", "has_timed_out"), [(1_000, False), (SILENCE_MS, True)])
+def test_a_member_that_wakes_to_a_closed_link_takes_it_for_timed_out(
+    paused_ms: int, has_timed_out: bool
+) -> None:
+    world = MeshWorld(2)
+    world.run(500)
+    (wire,) = world.wires
+    wire.near.feed(b"", world.now_ms + paused_ms)
+    wire.near.tick(world.now_ms + paused_ms)
+    wire.near.eof()
+    assert wire.near.has_timed_out == has_timed_out
+
+
 def test_an_idle_connection_stands() -> None:
     world = MeshWorld(2)
     world.run(500)

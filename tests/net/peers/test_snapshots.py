@@ -200,6 +200,28 @@ def test_a_read_that_outlasts_its_transfer_does_not_take_the_copy_from_the_next(
     world.close()
 
 
+def test_a_load_may_take_any_time_while_it_makes_progress(
+    world: PeerWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(snapshots, "LOAD_SLICES", 1)
+    leader, away = lagging(world)
+    world.begin(away, range(1, 4))
+    slow, loading_ms = world.wholes[away], 0
+    slow.holds_jobs = True
+    while len(keys(slow)) < 30:
+        assert world.now_ms < 600_000, "it never catches up"
+        jobs = list(slow.loop.host.jobs)
+        wait_ms = STALL_MS * 2 // 3 if jobs and jobs[0][0].kind == "stage" else 0
+        loading_ms += wait_ms
+        world.run(wait_ms + 250, step_ms=250)
+        if jobs:
+            slow.loop.host.finish_job()
+    counts = leader.driver.metrics.peer(away)
+    assert loading_ms > STALL_MS + 5_000
+    assert (counts.snapshot_send_success, counts.snapshot_send_failures) == (1, 0)
+    world.close()
+
+
 @pytest.mark.parametrize(("took_ms", "pause_ms"), [(32, 0), (33, 8)])
 def test_reads_of_a_snapshot_pause_while_clients_wait_too_long(
     world: PeerWorld, monkeypatch: pytest.MonkeyPatch, took_ms: int, pause_ms: int

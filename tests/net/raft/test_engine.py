@@ -30,6 +30,13 @@ def test_a_proposal_that_follows_a_commit_carries_the_commit_index() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.parametrize("has_timed_out", [False, True])
+def test_only_a_link_that_breaks_hastens_an_election(led: Stage, has_timed_out: bool) -> None:
+    before, _ = led.step(2, raft.Tick())
+    after, _ = led.step(2, raft.LinkDown(1, has_timed_out))
+    assert (after.next_deadline_ms == before.next_deadline_ms) == has_timed_out
+
+
 def test_a_read_is_repeated_on_a_new_link(led: Stage) -> None:
     led.step(2, raft.ReadIndex(7), raft.LinkDown(1))
     assert led.step(2, raft.LinkUp(1))[1] == [(1, messages.ReadIndexRequest(2, 7))]
