@@ -1,6 +1,6 @@
 """A kube-apiserver with controllers stays connected while its store moves under writes.
 
-    TRINE_KINE=PATH TRINE_K8S_DQLITE=PATH pytest tests/kube/test_move.py --slow -s
+    .ci/peers kine && TRINE_K8S_DQLITE=PATH pytest tests/kube/test_move.py --slow -s
 
 kube-controller-manager lies beside kube-apiserver. Pauses are judged only with --slow, on a machine
 that was idle when the test began.

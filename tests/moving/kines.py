@@ -1,6 +1,6 @@
 """Real processes of kine and k8s-dqlite, and a client that writes to them as kube-apiserver does.
 
-The programs are given by TRINE_KINE=PATH and TRINE_K8S_DQLITE=PATH; without them a test is skipped.
+`.ci/peers kine` provides kine, and TRINE_K8S_DQLITE=PATH names k8s-dqlite; else a test is skipped.
 """
 
 import os
@@ -20,6 +20,7 @@ from net.pb import rpc_pb2 as pb
 from server.client.calls import Access, CallError, call, connected
 from server.client.k8s_dqlite import own_node
 from tests.support.members import READY_S, Member
+from tests.support.programs import KINE
 
 Listed = dict[bytes, tuple[bytes, int, int, int]]
 """By key: value, create revision, mod revision, lease."""
@@ -39,7 +40,7 @@ def kine(directory: Path, *flags: str, url: str = "") -> Member:
     directory.mkdir(parents=True)
     url = url or f"http://127.0.0.1:{free_ports(1)[0]}"
     command = [
-        _program("TRINE_KINE"),
+        str(KINE.path()),
         f"--listen-address={url.removeprefix('http://')}",
         f"--endpoint=sqlite://{directory}/state.db?_journal=WAL&_busy_timeout=30000&_txlock=immediate",
         "--metrics-bind-address=0",

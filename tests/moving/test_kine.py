@@ -1,11 +1,10 @@
 """Clients see the same data in a store made from kine's file as they saw in kine.
 
-    TRINE_KINE=PATH pytest tests/moving/test_kine.py
+    .ci/peers kine && pytest tests/moving/test_kine.py --slow
 
 kine answers no request without a range, and knows no versions: only /registry/ is compared.
 """
 
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -20,6 +19,7 @@ from jepsen.nemesis.admin_requests import wait_until
 from net.pb import kv_pb2, rpc_pb2 as pb
 from tests.differential.endpoint import Endpoint
 from tests.net.backup.test_kine import loaded, shown
+from tests.support.programs import KINE
 
 WRITES = 1500
 PATIENCE_S = 60.0
@@ -30,7 +30,7 @@ def kine(path: Path) -> Iterator[Endpoint]:
     """Run kine on a file; yield a connection to it."""
     (port,) = free_ports(1)
     command = [
-        os.environ["TRINE_KINE"],
+        KINE.path(),
         f"--listen-address=127.0.0.1:{port}",
         f"--endpoint=sqlite://{path}?_journal=WAL&cache=shared&_busy_timeout=30000",
         "--metrics-bind-address=0",
@@ -91,10 +91,8 @@ def bare(kv: kv_pb2.KeyValue) -> tuple[bytes, int, int, int]:
     return kv.value, kv.create_revision, kv.mod_revision, kv.lease
 
 
-@pytest.mark.peer
+@pytest.mark.slow
 def test_a_store_of_kines_file_has_the_same_lists(tmp_path: Path) -> None:
-    if "TRINE_KINE" not in os.environ:
-        pytest.skip("set TRINE_KINE=PATH to a kine")
     path = tmp_path / "state.db"
     with kine(path) as endpoint:
         assert wait_until(lambda: listed(endpoint).header.revision > 0, PATIENCE_S)

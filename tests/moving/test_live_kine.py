@@ -1,6 +1,6 @@
 """`trine move` takes the place of a running kine or k8s-dqlite, and loses no acknowledged write.
 
-TRINE_KINE=PATH TRINE_K8S_DQLITE=PATH pytest tests/moving/test_live_kine.py
+.ci/peers kine && TRINE_K8S_DQLITE=PATH pytest tests/moving/test_live_kine.py --slow
 """
 
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ from tests.moving.test_live import PATIENCE_S, moving
 from tests.support.command import trine as command
 from tests.support.members import Member, running, trine
 
-pytestmark = pytest.mark.peer
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(params=[kine, k8s_dqlite])

@@ -1,6 +1,6 @@
 """The commands of docs/MOVING.md for each distribution work as they are written.
 
-    TRINE_KINE=PATH TRINE_K8S_DQLITE=PATH pytest tests/moving/test_walkthroughs.py --slow
+    .ci/peers kine && TRINE_K8S_DQLITE=PATH pytest tests/moving/test_walkthroughs.py --slow
 
 Absolute paths lie below a directory of the test, and port 2379 is a free one. The datastores are
 real, with each distribution's files; `tests.moving.services` stands in for systemd and kubelet.

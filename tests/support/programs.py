@@ -28,6 +28,8 @@ class Program:
     folder: str
     """With the names of the script's versions in braces."""
     variables: tuple[str, ...]
+    request: str = ""
+    """The argument that the script needs to provide it. CI gives none."""
 
     def find(self) -> Path | None:
         """Return its path, or None. Raises FileNotFoundError if a variable names no program."""
@@ -46,6 +48,8 @@ class Program:
             if not (test.get_closest_marker("full") or test.get_closest_marker("slow")):
                 pytest.fail(f"to run {self.name}, a test needs the marker peer")
         found = self.find()
+        if found is None and self.request:
+            pytest.skip(f"{self.name} {ABSENT} {self.request}")
         if found is None:
             end = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
             end(f"{self.name} {ABSENT}")
@@ -66,6 +70,9 @@ HELM = Program("helm", "helm-{helm}", ("TRINE_HELM",))
 PROMTOOL = Program("promtool", "promtool-debian", ("TRINE_PROMTOOL",))
 HAPROXY = Program("haproxy", "balancers-debian", ("TRINE_HAPROXY",))
 NGINX = Program("nginx", "balancers-debian", ("TRINE_NGINX",))
+KINE = Program("kine", "kine-{kine}", ("TRINE_KINE",), request="kine")
+POSTGRES = Program("postgres", "databases-debian", ("TRINE_POSTGRES",), request="kine")
+MARIADBD = Program("mariadbd", "databases-debian", ("TRINE_MARIADBD",), request="kine")
 
 
 def cache() -> Path:
