@@ -15,6 +15,7 @@ from core.mvcc.state import NOT_COMPACTED
 
 _KEY: Final = 3
 _LEASE: Final = 7
+_TOMBSTONE: Final = 8
 
 
 class Reported(NamedTuple):
@@ -40,7 +41,9 @@ class Ending(NamedTuple):
 class Following:
     """The rows so far: first those of the copy, then those of the reported changes."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, drops_history: bool = False) -> None:
+        """With `drops_history` deleted keys are forgotten: no row names a deletion before it."""
+        self._drops_history = drops_history
         self.revision = 0
         """The last revision that is whole."""
         self._sub = 0
@@ -104,6 +107,8 @@ class Following:
     def _enter(self, row: Row) -> None:
         key, lease = row[_KEY], row[_LEASE]
         self._count = self._numbers[key] = row[0]
+        if self._drops_history and row[_TOMBSTONE]:
+            del self._numbers[key]
         if lease:
             self._attached[key] = lease
         elif self._attached:

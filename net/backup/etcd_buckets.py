@@ -177,8 +177,9 @@ def _json(value: object) -> bytes:
 class Database:
     """Reads a database that does not change. Raises StoreError where it is damaged."""
 
-    def __init__(self, file: File) -> None:
+    def __init__(self, file: File, *, drops_history: bool = False) -> None:
         self.reader = Reader(file)
+        self._drops_history = drops_history
         self._path = file.path
         self.is_auth_enabled = etcd_auth.is_enabled(dict(self.reader.items(b"auth")))
         meta = dict(self.reader.items(b"meta"))
@@ -216,8 +217,11 @@ class Database:
                         raise ValueError(f"revision {main} has no key, or lies before the first")
                     number += 1
                     before = previous(key, 0)
+                    numbers[key] = number
                     if len(place) == _TOMBSTONE_BYTES:
                         attached.pop(key, None)
+                        if self._drops_history:
+                            del numbers[key]
                         rows.append((number, main, sub, key, 0, 0, before, 0, 1, None))
                     else:
                         lease = change.lease
@@ -232,7 +236,6 @@ class Database:
                             raise ValueError(f"the numbers of revision {main} are impossible")
                         row = number, main, sub, key, create, version, before, lease, 0
                         rows.append((*row, change.value))
-                    numbers[key] = number
                 yield rows
         except (DecodeError, ValueError) as broken:
             raise self._damage("key", broken) from broken

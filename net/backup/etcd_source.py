@@ -12,7 +12,6 @@ from typing import Any, Final
 from attrs import evolve
 from google.protobuf.message import DecodeError
 
-from core.apply.machine import apply
 from core.auth.commands import UserAdd, UserChangePassword
 from core.auth.users import rows as auth_rows
 from core.model.members import Member
@@ -26,12 +25,11 @@ from core.model.operations import (
     Put,
     Txn,
 )
-from core.mvcc.loading import BrokenStateError, Facts, load
-from core.mvcc.ranges import PageCounts
-from core.mvcc.state import State
+from core.mvcc.loading import BrokenStateError, Facts
 from net.backup import etcd_log
 from net.backup.etcd_buckets import Database
 from net.backup.etcd_members import members_of
+from net.backup.replay import Replay
 from net.backup.source import NO_NOTES
 from net.disk import Disk, DiskLocked, File, hold_on
 from net.file_names import ETCD_DATABASE, ETCD_LOG, ETCD_SNAPSHOTS
@@ -58,9 +56,9 @@ class EtcdFile:
 
     notes: Mapping[str, Note] = NO_NOTES
 
-    def __init__(self, file: File, digest: bytes) -> None:
+    def __init__(self, file: File, digest: bytes, *, drops_history: bool = False) -> None:
         self.digest = digest
-        self.database = Database(file)
+        self.database = Database(file, drops_history=drops_history)
         self.notes = self.database.notes()
         version = self.database.version.removesuffix(".0")
         self.name = f"a database of etcd {version}" if version else "a database of etcd"
@@ -86,11 +84,14 @@ class EtcdDirectory:
     notes: Mapping[str, Note] = NO_NOTES
     name = "a data directory of etcd"
 
-    def __init__(self, disk: Disk, directory: str, log: str = "") -> None:
+    def __init__(
+        self, disk: Disk, directory: str, log: str = "", *, drops_history: bool = False
+    ) -> None:
         """`log`: where the write-ahead log is, if etcd ran with --wal-dir."""
         path = os.path.join(directory, DATABASE)
         log = log or os.path.join(directory, LOG)
         self._disk, self._directory, self._log_dir = disk, directory, log
+        self._drops_history = drops_history
         with ExitStack() as opened:
             try:
                 opened.callback(hold_on(plain_of(disk), path, alone=False).release)
@@ -101,7 +102,7 @@ class EtcdDirectory:
                 ) from error
             file = disk.open(path, writable=False)
             opened.callback(file.close)
-            self.database = Database(file)
+            self.database = Database(file, drops_history=drops_history)
             self.log = etcd_log.read(disk, log, self.database.index)
             # All count, as for a member that wins the next election: etcd acknowledges a write
             # before its commit index is durable.
@@ -176,17 +177,18 @@ class EtcdDirectory:
         self._facts = self.database.facts()
         if self._entries:
             try:
-                state, _ = load(self._facts, self.database.rows())
+                replay = Replay(self._facts, self.database.rows, drops_history=self._drops_history)
             except BrokenStateError as broken:
                 why = excerpt(str(broken))
                 raise StoreError(f"the database of {self._directory} is damaged: {why}") from broken
-            yield self._apply(state)
+            yield self._apply(replay)
+            state = replay.state
             self._facts = evolve(
                 self._facts,
                 index=self._entries[-1].Index,
                 term=self._entries[-1].Term,
                 revision=state.revision,
-                compact_revision=state.compact_revision,
+                compact_revision=replay.compact_revision,
                 change_count=state.change_count,
                 leases=[(i, each.ttl_s, each.generation) for i, each in state.leases.items()],
                 alarms=sorted(state.alarms),
@@ -198,24 +200,14 @@ class EtcdDirectory:
         assert self._facts is not None, "facts are known after the rows"
         return self._facts
 
-    def _apply(self, state: State) -> list[ChangeRow]:
+    def _apply(self, replay: Replay) -> list[ChangeRow]:
         """Apply the log's entries as etcd does at its next start; return their rows."""
-        counts = PageCounts()
         rows: list[ChangeRow] = []
         for entry in self._entries:
             with self._parsing(entry):
                 command = self._command(entry)
-            if command is None:
-                continue
-            for sub, change in enumerate(
-                apply(state, command, entry.Index, entry.Term, counts).changes
-            ):
-                before = state.index.before(change)
-                previous = 0 if before is None else before.number
-                value = change.value if change.version else None
-                key, lease, is_tombstone = change.key, change.lease, int(change.is_tombstone)
-                row = change.number, change.mod, sub, key, change.create, change.version
-                rows.append((*row, previous, lease, is_tombstone, value))
+            if command is not None:
+                rows += replay.apply(command, entry.Index, entry.Term)
         return rows
 
     def _command(self, entry: Entry) -> Command | None:

@@ -24,7 +24,10 @@ class Followed:
         copy: Source,
         later: Callable[[Facts], Iterator[Sequence[Reported]]],
         ending: Callable[[], Ending],
+        *,
+        drops_history: bool = False,
     ) -> None:
+        self._drops_history = drops_history
         self.scrubbed = copy.scrubbed
         self.notes = copy.notes
         self._copy = copy
@@ -42,7 +45,7 @@ class Followed:
 
         May be called once.
         """
-        following = Following()
+        following = Following(drops_history=self._drops_history)
         for rows in self._copy.rows():
             following.copied(rows)
             yield rows

@@ -75,21 +75,29 @@ def kind_of(path: str, disk: Disk) -> Kind:
     raise StoreError(f"{path} is an SQLite database of another program")
 
 
-def open_source(path: str, disk: Disk, *, is_hashed: bool = True, vfs: str | None = None) -> Source:
+def open_source(
+    path: str,
+    disk: Disk,
+    *,
+    is_hashed: bool = True,
+    vfs: str | None = None,
+    drops_history: bool = False,
+) -> Source:
     """Open a snapshot, the data directory of a stopped etcd, kine's database, or dbctl's backup.
 
     Without `is_hashed` a copied database without a hash is accepted too. Raises StoreError for
-    anything else, and for a snapshot whose content does not match its hash.
+    anything else, and for a snapshot whose content does not match its hash. `drops_history` is
+    explained at `Source`.
     """
     kind = kind_of(path, disk)
     with disk_errors(path):
         if kind is Kind.KINE:
-            return Kine(path)
+            return Kine(path, drops_history=drops_history)
         if kind is Kind.DBCTL:
             return DbctlBackup(disk, path)
         if is_directory(path, disk):
             if kind is Kind.ETCD:
-                return EtcdDirectory(disk, path)
+                return EtcdDirectory(disk, path, drops_history=drops_history)
             raise StoreError(
                 f"{path} is a data directory of Trine: start a member on it, or take a snapshot "
                 "with: trine snapshot save"
@@ -100,7 +108,7 @@ def open_source(path: str, disk: Disk, *, is_hashed: bool = True, vfs: str | Non
             digest = verified(file) if is_hashed else _unverified(disk, file)
             if kind is Kind.TRINE:
                 return TrineFile(disk, path, digest, vfs=vfs_for(disk, path, vfs))
-            source = EtcdFile(file, digest)
+            source = EtcdFile(file, digest, drops_history=drops_history)
             stack.pop_all()
             return source
 

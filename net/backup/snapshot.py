@@ -10,7 +10,7 @@ instead of missing changes (kube-apiserver lists again).
 import marshal
 import os.path
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, nullcontext
 from hashlib import sha256
 
 import attrs
@@ -21,6 +21,7 @@ from core.mvcc.loading import Facts
 from net.backup import etcd_snapshot
 from net.backup.dbctl import DbctlBackup
 from net.backup.etcd_source import DATABASE, EtcdFile
+from net.backup.live_rows import LiveRows
 from net.backup.opening import open_source, verified
 from net.backup.protection import advertised_protection
 from net.backup.source import BUMP_REVISION as BUMP_REVISION, COUNTER_MAX, Source
@@ -32,6 +33,7 @@ from net.store.errors import StoreError, disk_errors
 from net.store.installing import install as install
 
 _INSERT_CHANGE = "INSERT INTO change VALUES(?,?,?,?,?,?,?,?,?,?)"
+_DELETE_CHANGE = "DELETE FROM change WHERE number = ?"
 
 
 @attrs.frozen(kw_only=True)
@@ -90,7 +92,7 @@ def status(path: str, *, disk: Disk | None = None) -> Status:
 
 
 def restore(
-    source: str,
+    source: str | Source,
     directory: str,
     *,
     identity: Identity,
@@ -102,11 +104,14 @@ def restore(
     vfs: str | None = None,
     raised: Callable[[int], int] | None = None,
     seen: Callable[[Sequence[ChangeRow]], None] = lambda _rows: None,
+    drops_history: bool = False,
 ) -> Meta:
     """Write a data directory of a new cluster whose store is generation 1; return its facts.
 
-    `source` is anything that `open_source` takes. Applied index and term stay the source's: a new
-    journal starts after them. `founders` are the members of the new cluster
+    `source` is a path that `open_source` takes, or an open source, which the caller closes. Applied
+    index and term stay the source's: a new journal starts after them. `drops_history` is as in
+    `write_store`.
+    `founders` are the members of the new cluster
     (`net.event_loop.founding.to_pack`); without them the first start takes them from its flags.
     `raised` maps the source's revision to the new one, in place of `bump_revision`. Members that
     begin at different revisions, or with different history, have different lineages, and so do not
@@ -122,7 +127,14 @@ def restore(
     disk.make_directory(directory)
     if disk.list_directory(directory):
         raise StoreError(f"{directory} is not empty: restore writes a new directory only")
-    with closing(open_source(source, disk, is_hashed=is_hashed, vfs=vfs)) as opened:
+    mark_compacted = mark_compacted or drops_history
+    with (
+        closing(
+            open_source(source, disk, is_hashed=is_hashed, vfs=vfs, drops_history=drops_history)
+        )
+        if isinstance(source, str)
+        else nullcontext(source)
+    ) as opened:
 
         def facts() -> Meta:
             made = meta_of(opened, identity, founders)
@@ -134,7 +146,9 @@ def restore(
                 made = attrs.evolve(made, notes={**made.notes, **lineage})
             return bumped(made, bump, mark_compacted)
 
-        return write_store(opened, disk, directory, facts, seen=seen, vfs=vfs)
+        return write_store(
+            opened, disk, directory, facts, seen=seen, vfs=vfs, drops_history=drops_history
+        )
 
 
 def write_store(
@@ -148,6 +162,7 @@ def write_store(
     seen: Callable[[Sequence[ChangeRow]], None] = lambda _rows: None,
     vfs: str | None = None,
     settings: Sequence[Setting] = (),
+    drops_history: bool = False,
 ) -> Meta:
     """Write a source's data as generation 1 of a directory, durably; return its facts.
 
@@ -155,6 +170,9 @@ def write_store(
     they are those of another cluster. After each chunk `seen` gets its rows, and `written` their
     number. `settings` are added to the management database. Raises StoreError, and leaves no file,
     if a revision above the compact one has no row.
+
+    With `drops_history` the store is compacted at its last revision. Old versions are deleted as
+    their successors arrive, so the file does not grow with them.
     """
     path = files.state_path(directory, 1)
     vfs = vfs_of(disk, vfs)
@@ -165,23 +183,19 @@ def write_store(
             database = connection.plain(path, vfs=vfs)
             try:
                 database.run("BEGIN IMMEDIATE")
-                history = _History()
+                history, live = _History(), LiveRows()
                 for rows in source.rows():
-                    database.run_each(_INSERT_CHANGE, rows)
+                    left, gone = live.add(rows) if drops_history else (rows, ())
+                    database.run_each(_DELETE_CHANGE, zip(gone))
+                    database.run_each(_INSERT_CHANGE, left)
                     history.add(rows)
                     seen(rows)
                     written(len(rows))
-                known = source.facts()
-                database.run_each("INSERT INTO lease VALUES(?,?,?)", known.leases)
-                database.run_each("INSERT INTO auth VALUES(?,?,?)", for_new_cluster(known.auth))
-                if settings:
-                    added = [IN_USE, *map(stored, settings)]
-                    database.run_each("INSERT OR REPLACE INTO auth VALUES(?,?,?)", added)
-                if has_alarms:
-                    alarms = [(signed(member), kind) for member, kind in known.alarms]
-                    database.run_each("INSERT INTO alarm VALUES(?,?)", alarms)
+                _write_tables(database, source.facts(), settings, has_alarms=has_alarms)
                 made = facts()
                 history.require_whole(made, source.name)
+                if drops_history:
+                    made = bumped(made, 0, mark_compacted=True)
                 meta.write(database, made, before=None)
                 database.run("COMMIT")
             finally:
@@ -190,6 +204,19 @@ def write_store(
     except BaseException:
         files.sweep(disk, path)
         raise
+
+
+def _write_tables(
+    database: connection.Database, known: Facts, settings: Sequence[Setting], *, has_alarms: bool
+) -> None:
+    database.run_each("INSERT INTO lease VALUES(?,?,?)", known.leases)
+    database.run_each("INSERT INTO auth VALUES(?,?,?)", for_new_cluster(known.auth))
+    if settings:
+        added = [IN_USE, *map(stored, settings)]
+        database.run_each("INSERT OR REPLACE INTO auth VALUES(?,?,?)", added)
+    if has_alarms:
+        alarms = [(signed(member), kind) for member, kind in known.alarms]
+        database.run_each("INSERT INTO alarm VALUES(?,?)", alarms)
 
 
 class ContentDigest:

@@ -21,7 +21,12 @@ class OvertakenError(StoreError):
 
 
 class Source(Protocol):
-    """Data at a path, open for reading. Raises StoreError where it is damaged."""
+    """Data at a path, open for reading. Raises StoreError where it is damaged.
+
+    A source that is opened with `drops_history` yields the same rows, but forgets deleted keys, so
+    that its memory depends on live data alone. A row that creates such a key again then names no
+    previous row, which only a store without history allows.
+    """
 
     @property
     def name(self) -> str:

@@ -75,6 +75,12 @@ _NO_MEMBER: Final = Identity(1, 1)
     help="The source's files, which are read to their end once it has stopped: etcd's data "
     "directory, kine's SQLite file, or k8s-dqlite's storage directory.",
 )
+@click.option(
+    "--drop-history",
+    is_flag=True,
+    help="Leave old versions behind, for a source whose compaction fails. Revisions stay; clients "
+    "that watch from an old one list again.",
+)
 @click.option("--at-once", is_flag=True, help="Switch as soon as possible, without asking.")
 @click.option("--serve/--no-serve", "is_served", default=True, show_default=True,
               help="Run the new member after the switch.")  # fmt: skip
@@ -108,6 +114,7 @@ def move(
     key: str | None,
     command_timeout: float,
     source_data: str | None = None,
+    drop_history: bool = False,
 ) -> None:
     """Move the data of a running etcd, kine or k8s-dqlite to a new member, while clients write.
 
@@ -126,9 +133,10 @@ def move(
         config = None if snapshot else _config(target.directory, flags)
         service = _service(fence, source_data)
         reached = access(endpoints=endpoints)
-        source = source_of(reached, source_data)
+        drops_history = drop_history or (config is not None and config.drops_history)
+        source = source_of(reached, source_data, drops_history=drops_history)
         steps = (*_fencing(service, source_data), *_ending(target, flags, is_served=is_served))
-        say(_plan(source.check(), steps, is_at_once=at_once))
+        say(_plan(source.check(), steps, is_at_once=at_once, drops_history=drops_history))
         if fence is None and not dry_run:
             raise click.UsageError(f"say how writes are to be stopped: {_FENCES}.")
         successor = None
@@ -137,7 +145,10 @@ def move(
                 target, disk=disk_of(config.encryption.source), journal=config.journal_dir
             )
             successor = Successor(config, Start.NEXT if is_served else Start.LATER, _OTHER_FLAGS)
-        live = LiveMove(reached, source, target, is_at_once=at_once, successor=successor)
+        live = LiveMove(
+            reached, source, target,
+            is_at_once=at_once, successor=successor, drops_history=drops_history,
+        )  # fmt: skip
         with _ending_as_by_ctrl_c():
             if dry_run:
                 _rehearse(live, reached.endpoints, target, config)
@@ -246,10 +257,13 @@ def _ending(
     )
 
 
-def _plan(source: str, ending: Sequence[tuple[str, str]], *, is_at_once: bool) -> str:
+def _plan(
+    source: str, ending: Sequence[tuple[str, str]], *, is_at_once: bool, drops_history: bool
+) -> str:
     """Return the steps, as text."""
+    copied = "the newest version of each key" if drops_history else "a snapshot"
     steps = (
-        ("copy", "a snapshot of the source, whose clients go on"),
+        ("copy", f"{copied} of the source, whose clients go on"),
         ("follow", "its changes, until all but the last second are here"),
         ("wait", f"for {'nothing, because of --at-once' if is_at_once else 'Enter'}"),
         *ending,

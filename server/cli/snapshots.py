@@ -213,6 +213,12 @@ def _raise_to(_context: object, _option: object, text: str | None) -> int | Lite
     help="Mark all history as compacted, so that clients start their watches again.  "
     "[default: --mark-compacted; --no-mark-compacted for a data directory]",
 )
+@click.option(
+    "--drop-history",
+    is_flag=True,
+    help="Leave old versions behind, for a source whose compaction fails. The revision stays, "
+    "unless you raise it; clients that watch from an old one list again.",
+)
 @key_options
 def restore(
     path: str,
@@ -227,6 +233,7 @@ def restore(
     bump_revision: int | None,
     mark_compacted: bool | None,
     raise_to: int | Literal["now"] | None = None,
+    drop_history: bool = False,
 ) -> None:
     """Create the data directory of a new cluster from the snapshot PATH.
 
@@ -243,7 +250,9 @@ def restore(
     is_directory = owner_of(path) == "etcd"
     if raise_to is not None and bump_revision is not None:
         raise click.UsageError("give --raise-to or --bump-revision, not both.")
-    if is_directory and raise_to is None and bump_revision is None:
+    if drop_history and mark_compacted is False:
+        raise click.UsageError("--drop-history compacts all: leave out --no-mark-compacted.")
+    if (is_directory or drop_history) and raise_to is None and bump_revision is None:
         bump_revision = 0
     if mark_compacted is None:
         mark_compacted = bump_revision != 0 or not is_directory
@@ -258,6 +267,7 @@ def restore(
             path, member, given_disk(),
             bump_revision=bump_revision, mark_compacted=mark_compacted,
             is_hashed=not skip_hash_check, raise_to=raise_to, caution=cautions.append,
+            drops_history=drop_history,
         )  # fmt: skip
     except (StoreError, KeyMissing) as fault:
         fail("snapshot restore", str(fault))

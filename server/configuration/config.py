@@ -174,6 +174,7 @@ class Config:
     is_under_kubeadm: bool = False
     restore: RestoreSetting | None = None
     forces_new_cluster: bool = False
+    drops_history: bool = False
     allows_weaker_protection: bool = False
     logging: LogSettings
     notices: tuple[Notice, ...]
@@ -236,6 +237,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         is_under_kubeadm=read.truth("under-kubeadm"),
         restore=restore_setting(read),
         forces_new_cluster=read.truth("force-new-cluster"),
+        drops_history=read.truth("drop-history"),
         allows_weaker_protection=read.truth("allow-weaker-protection"),
         logging=read_log_settings(read),
         notices=(*_notices(settings, read, listen_client), *peer_notices, *auth_notices(read)),

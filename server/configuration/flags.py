@@ -404,6 +404,14 @@ _RESTORING: Final = Section(
             "for a data directory.",
         ),
         Flag(
+            "drop-history",
+            "bool",
+            "false",
+            "When this start takes over etcd's data, leave old versions behind. Revisions stay. "
+            "Other starts ignore it.",
+            is_native=True,
+        ),
+        Flag(
             "allow-weaker-protection",
             "bool",
             "false",

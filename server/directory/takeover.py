@@ -94,7 +94,7 @@ def take_over_in(where: Directory, log: Logger, now_s: int, config: Config | Non
             held.callback(hold_on(disk, database, alone=True).release)
             return _move_left_over(where, log, stamp)
         # It stays open, and so locked, until its files have moved.
-        source = held.enter_context(closing(EtcdDirectory(where.disk, data, _log_dir(where))))
+        source = held.enter_context(closing(_opened(where, config)))
         if inspect(disk, data).has_data and not source.is_just_restored:
             raise _two_histories(data, f"etcd was started in {data}")
         is_forced = config is not None and config.forces_new_cluster
@@ -119,12 +119,17 @@ def rehearse(config: Config, disk: Disk) -> Prepared:
     """Do all that `take_over` does before it changes anything, and raise what it would."""
     where = Directory(disk, config.data_dir, config.journal_dir, vfs_of(disk))
     folder = f"{where.data}/{layout.TAKEOVER_TRIAL}"
-    with closing(EtcdDirectory(disk, where.data, _log_dir(where))) as source:
+    with closing(_opened(where, config)) as source:
         try:
             disk.make_directory(folder)
             return _prepare(where, source, folder, Successor(config, Start.NEXT, _OTHER_FLAGS))
         finally:
             remove(plain_of(disk), folder)
+
+
+def _opened(where: Directory, config: Config | None) -> EtcdDirectory:
+    drops_history = config is not None and config.drops_history
+    return EtcdDirectory(where.disk, where.data, _log_dir(where), drops_history=drops_history)
 
 
 def _leave_as_found(disk: Disk, data: str) -> None:
@@ -188,7 +193,8 @@ def _prepare(
     where: Directory, source: EtcdDirectory, folder: str, new: Successor | None
 ) -> Prepared:
     """Check all, and write the store into a folder."""
-    data, account, digest = where.data, Account(), ContentDigest()
+    drops_history = new is not None and new.config.drops_history
+    data, account, digest = where.data, Account(drops_history=drops_history), ContentDigest()
     members = _members(data, source, is_forced=new is not None and new.config.forces_new_cluster)
     has_v2_keys = isinstance(plain_of(where.disk), RealDisk) and may_have_v2_keys(
         data, _log_dir(where)
@@ -210,13 +216,18 @@ def _prepare(
     def facts() -> Meta:
         # The files that etcdutl writes for the members of one cluster differ; their data does not.
         identity = Identity(source.log.cluster_id, source.log.member_id)
-        made = meta_of(source, identity, to_pack(members), digest=digest.of(source.facts()))
+        # Members with and without history must not form a cluster.
+        content = digest.of(source.facts(), b"without history" if drops_history else b"")
+        made = meta_of(source, identity, to_pack(members), digest=content)
         # What etcd advertised was compared with the listeners above.
         return meta.annotate(made, {meta.PROTECTION_NOTE: had.note})
 
     if new is not None and (why := offer_of(new.config).refusal(had)):
         raise RefusedToStartError(f"{data}/{ETCD_FOLDER} is not taken over: {why}")
-    made = write_store(source, where.disk, folder, facts, has_alarms=True, seen=seen, vfs=where.vfs)
+    made = write_store(
+        source, where.disk, folder, facts,
+        has_alarms=True, seen=seen, vfs=where.vfs, drops_history=drops_history,
+    )  # fmt: skip
     charge = account.charge(made.compact_revision, len(source.facts().leases))
     return Prepared(
         made, source.database.reader.transaction, charge, _check(data, old, new, charge)

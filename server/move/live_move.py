@@ -65,6 +65,7 @@ class LiveMove(Generic[Change]):
         *,
         is_at_once: bool,
         successor: Successor | None = None,
+        drops_history: bool = False,
     ) -> None:
         """`successor`: the new member; None if the data goes to a snapshot."""
         self._access = access
@@ -73,6 +74,7 @@ class LiveMove(Generic[Change]):
         self._is_confirmed = is_at_once
         self._successor = successor
         self._warned: set[str] = set()
+        self._drops_history = drops_history
         self._account = Account()
         self._told_at = time.monotonic()
         self._count = 0
@@ -145,7 +147,8 @@ class LiveMove(Generic[Change]):
         self, later: Callable[[], Iterator[Sequence[Change]]], identity: Identity, founders: bytes
     ) -> Meta:
         _say("copying")
-        target, self._copied, self._account = self._target, 0, Account()
+        target, self._copied = self._target, 0
+        self._account = Account(drops_history=self._drops_history)
         with closing(self._source.copy(target.disk, target.copy, later)) as data:
             faultpoint("move.copied")
             facts = partial(meta_of, data, identity, founders)
@@ -156,13 +159,14 @@ class LiveMove(Generic[Change]):
                 facts,
                 written=self._tell_copied,
                 seen=self._account.add,
+                drops_history=self._drops_history,
             )
 
     def _tell_copied(self, count: int) -> None:
         self._copied += count
         # While it follows, `_tell` speaks first.
         if time.monotonic() - self._told_at > _TELL_S + LEVEL_S:
-            _say(f"{self._copied} changes are stored")
+            _say(f"{self._copied} changes are copied")
             self._told_at, self._count = time.monotonic(), 0
 
     def _later(self, move: Move) -> Iterator[Sequence[Change]]:

@@ -3,7 +3,7 @@
 Trine charges more for a key than etcd does, and kine and k8s-dqlite have no quota at all.
 
 Rule: the result is an upper bound. Memory: the live keys without their values, and 16 bytes for
-each other row.
+each other row unless history is dropped.
 """
 
 from array import array
@@ -26,7 +26,7 @@ class Charge(NamedTuple):
     live_bytes: int = 0
     """Keys and leases."""
     history_bytes: int = 0
-    """Old versions, at their full size. A compaction frees them."""
+    """Old versions, at their full size. A compaction frees them, and a move can drop them."""
     directories: Mapping[bytes, int] = MappingProxyType({})
     """The live bytes of keys, by what they have before their last slash."""
 
@@ -39,12 +39,15 @@ class Charge(NamedTuple):
 class Account:
     """The charge for the rows that were seen so far."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, drops_history: bool = False) -> None:
+        self._drops_history = drops_history
         self._number = 0
         self._live_bytes = 0
         self._costs: dict[bytes, int] = {}
         self._directories: dict[bytes, int] = {}
-        self._leases: set[int] = set()
+        self._leases: dict[bytes, int] = {}
+        """The lease of each live key that has one."""
+        self._old_leases: set[int] = set()
         self._revisions = array("q")
         """When versions became history."""
         self._sums = array("q", (0,))
@@ -57,9 +60,11 @@ class Account:
                 continue
             self._number = number
             cost = VERSION_COST_BYTES + _FRAME_BYTES + len(key) + len(value or b"")
+            if (old_lease := self._leases.pop(key, 0)) and not self._drops_history:
+                self._old_leases.add(old_lease)
             if lease:
                 cost += _LEASE_ID_BYTES
-                self._leases.add(lease)
+                self._leases[key] = lease
             before_bytes = self._live_bytes
             if old := self._costs.pop(key, 0):
                 self._live_bytes -= old + KEY_COST_BYTES + len(key)
@@ -69,7 +74,7 @@ class Account:
                 self._costs[key] = cost
                 self._live_bytes += cost + KEY_COST_BYTES + len(key)
             self._grow(key.rpartition(b"/")[0], self._live_bytes - before_bytes)
-            if old:
+            if old and not self._drops_history:
                 self._revisions.append(revision)
                 self._sums.append(self._sums[-1] + old)
 
@@ -79,10 +84,11 @@ class Account:
         return len(self._costs)
 
     def charge(self, compact_revision: int, lease_count: int | None = None) -> Charge:
-        """Return the charge. Without `lease_count` all leases count that a row has named."""
-        leases = len(self._leases) if lease_count is None else lease_count
+        """Return the charge. Without `lease_count` all leases count that a kept row names."""
+        if lease_count is None:
+            lease_count = len(self._old_leases.union(self._leases.values()))
         freed_bytes = self._sums[bisect_left(self._revisions, compact_revision)]
-        live_bytes = self._live_bytes + leases * LEASE_COST_BYTES
+        live_bytes = self._live_bytes + lease_count * LEASE_COST_BYTES
         return Charge(live_bytes, self._sums[-1] - freed_bytes, dict(self._directories))
 
     def _grow(self, directory: bytes, grown_bytes: int) -> None:

@@ -102,7 +102,10 @@ def lack_of_room(charge: Charge, quota_bytes: int) -> Finding | None:
     if (limit := memory_limit()) is not None and limit.bytes < needed_bytes(advised):
         text += f", while {limit.source} allows {size_text(limit.bytes)}"
     if charge.history_bytes * 10 > total_bytes:
-        text += f"; or compact the source, which frees {size_text(charge.history_bytes)}"
+        text += (
+            f"; or give --drop-history, which leaves {size_text(charge.history_bytes)} of old "
+            f"versions behind and moves {size_text(charge.live_bytes)}"
+        )
     return Finding(text, is_fault=total_bytes >= quota_bytes)
 
 

@@ -59,6 +59,7 @@ def restore_member(
     is_hashed: bool = True,
     raise_to: int | Literal["now"] | None = None,
     caution: Callable[[str], None] = lambda _sentence: None,
+    drops_history: bool = False,
 ) -> int:
     """Create a member's data directory from a snapshot; return its revision.
 
@@ -74,7 +75,7 @@ def restore_member(
         to=None if raise_to == "now" else raise_to,
         now_ms=time.time_ns() // 1_000_000 if raise_to == "now" else None,
     )  # fmt: skip
-    sources, account = list[int](), Account()
+    sources, account = list[int](), Account(drops_history=drops_history)
 
     def raised(revision: int) -> int:
         sources.append(revision)
@@ -92,6 +93,7 @@ def restore_member(
             is_hashed=is_hashed,
             founders=to_pack(members),
             disk=disk,
+            drops_history=drops_history,
         )
         if os.path.isfile(path):
             old_id = noted_id(facts, PREDECESSOR_NOTE)

@@ -14,21 +14,21 @@ from server.move.sources.kine import RunningKine
 from server.move.sources.running import Running
 
 
-def source_of(access: Access, files: str | None) -> Running[Any]:
+def source_of(access: Access, files: str | None, *, drops_history: bool = False) -> Running[Any]:
     """Return the source; without files it is etcd or Trine. Raises MoveError, StoreError."""
     if files is None:
-        return RunningEtcd(access)
+        return RunningEtcd(access, drops_history=drops_history)
     owner = owner_of(files)
     if owner == "etcd":
-        return RunningEtcd(access, files)
+        return RunningEtcd(access, files, drops_history=drops_history)
     if owner == K8S_DQLITE:
-        return RunningK8sDqlite(access, files)
+        return RunningK8sDqlite(access, files, drops_history=drops_history)
     if owner == TRINE:
         raise MoveError("to move from Trine use --fence=corrupt-alarm, without --source-data")
     # SQLite keeps the WAL beside the file itself, not beside a link to it.
     file = os.path.realpath(os.path.join(files, "state.db") if owner == "kine" else files)
     if os.path.isfile(file) and kind_of(file, RealDisk()) is Kind.KINE:
-        return RunningKine(access, file)
+        return RunningKine(access, file, drops_history=drops_history)
     raise MoveError(
         f"--source-data: {files} is not etcd's data directory, kine's SQLite file or k8s-dqlite's "
         "storage directory"

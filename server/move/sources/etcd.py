@@ -40,7 +40,8 @@ _USERS_CHANGED = "users or roles were changed since the copy was made"
 class RunningEtcd:
     """See `Running` for the methods. `directory` is needed only if etcd is to be stopped."""
 
-    def __init__(self, access: Access, directory: str = "") -> None:
+    def __init__(self, access: Access, directory: str = "", *, drops_history: bool = False) -> None:
+        self._drops_history = drops_history
         self._access = access
         self._directory = directory
         self._changes: Changes | None = None
@@ -106,7 +107,7 @@ class RunningEtcd:
         self, disk: Disk, path: str, later: Callable[[], Iterator[Sequence[Reported]]]
     ) -> Source:
         if self._last is not None:
-            return EtcdDirectory(RealDisk(), self._directory)
+            return self._files()
         self._auth_revision = auth_revision_of(self._access)
         # It begins before the copy, so that no compaction meanwhile can take what is behind it.
         self._follow(None)
@@ -121,7 +122,8 @@ class RunningEtcd:
                 self._follow(copied.revision)
             return later()
 
-        return Followed(open_source(path, disk), after, self._ending)
+        copy = open_source(path, disk, drops_history=self._drops_history)
+        return Followed(copy, after, self._ending, drops_history=self._drops_history)
 
     def until(self, revision: int) -> Iterator[Sequence[Reported]]:
         return self._watch.until(revision)
@@ -138,7 +140,7 @@ class RunningEtcd:
     def rest(self) -> Iterator[Sequence[Reported]]:
         assert self._copied is not None, "the rest follows a copy"
         known = self.revision
-        with closing(EtcdDirectory(RealDisk(), self._directory)) as files:
+        with closing(self._files()) as files:
             self._require_whole(files)
             changes = [
                 Reported(key, mod, create, version, lease, value)
@@ -163,6 +165,9 @@ class RunningEtcd:
     def _watch(self) -> Changes:
         assert self._changes is not None, "changes follow a copy"
         return self._changes
+
+    def _files(self) -> EtcdDirectory:
+        return EtcdDirectory(RealDisk(), self._directory, drops_history=self._drops_history)
 
     def _follow(self, after: int | None) -> None:
         self.close()

@@ -14,8 +14,8 @@ from server.move.sources.kine import Rows, RunningKine
 class RunningK8sDqlite(RunningKine):
     """See `Running` for the methods."""
 
-    def __init__(self, access: Access, directory: str) -> None:
-        super().__init__(access, directory)
+    def __init__(self, access: Access, directory: str, *, drops_history: bool = False) -> None:
+        super().__init__(access, directory, drops_history=drops_history)
         self._id, self._address = own_node(directory)
         self._replica: Replica | None = None
         self._voters: set[int] = set()

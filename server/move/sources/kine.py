@@ -38,7 +38,8 @@ _BEHIND_S_MAX: Final = 20.0
 class RunningKine:
     """See `Running` for the methods."""
 
-    def __init__(self, access: Access, files: str) -> None:
+    def __init__(self, access: Access, files: str, *, drops_history: bool = False) -> None:
+        self._drops_history = drops_history
         self._access = access
         self._files = files
         self._table: Kine | None = None
@@ -71,7 +72,7 @@ class RunningKine:
         return self._range(request).header.revision
 
     def copy(self, disk: Disk, path: str, later: Callable[[], Rows]) -> Source:
-        self._table = _Continued(self._database(path), later)
+        self._table = _Continued(self._database(path), later, drops_history=self._drops_history)
         return self._table
 
     def until(self, revision: int) -> Rows:
@@ -151,8 +152,8 @@ class RunningKine:
 class _Continued(Kine):
     """kine's rows, and then those of `later`."""
 
-    def __init__(self, path: str, later: Callable[[], Rows]) -> None:
-        super().__init__(path)
+    def __init__(self, path: str, later: Callable[[], Rows], *, drops_history: bool) -> None:
+        super().__init__(path, drops_history=drops_history)
         self._continuation = later
 
     def rows(self) -> Rows:

@@ -58,8 +58,8 @@ def test_data_at_the_quota_is_a_fault_and_data_near_it_a_warning() -> None:
     assert lack_of_room(Charge(80 * MIB), 100 * MIB).is_fault is False
     assert lack_of_room(Charge(40 * MIB, 60 * MIB), 100 * MIB) == (
         "the data takes up to 100.0 MiB, and the quota of the new member is 100.0 MiB: give "
-        "--quota-backend-bytes=158334976, which needs 277.2 MiB of memory; or compact the source, "
-        "which frees 60.0 MiB",
+        "--quota-backend-bytes=158334976, which needs 277.2 MiB of memory; or give --drop-history, "
+        "which leaves 60.0 MiB of old versions behind and moves 40.0 MiB",
         True,
     )
     assert " of memory, while " in lack_of_room(Charge(1 << 50), MIB).text
