@@ -43,7 +43,14 @@ CORE_CALLS_NEVER = {"open", "print", "input", "hash", "id", "eval", "exec", "flo
 """Built-ins that do I/O, or whose results differ between two runs or two machines."""
 
 OWNERS = {
-    "apsw": {"net/store", "sim/environment", "sim/fuzzers", "sim/tier_2"},
+    "apsw": {
+        "net/store",
+        "sim/environment",
+        "sim/fuzzers/directory",
+        "sim/fuzzers/links",
+        "sim/fuzzers/storage",
+        "sim/tier_2",
+    },
     "bcrypt": {"net"},
     "click": {
         "jepsen",
@@ -58,7 +65,7 @@ OWNERS = {
     },
     "coverage": {"sim/batches"},
     "cronsim": {"server/configuration"},
-    "cryptography": {"net/encryption", "net/etcd", "server/trust", "sim/fuzzers"},
+    "cryptography": {"net/encryption", "net/etcd", "server/trust", "sim/fuzzers/membership"},
     "google": {
         "jepsen/nemesis",
         "net/backup",
@@ -72,6 +79,8 @@ OWNERS = {
         "server/cli/kv",
         "sim/etcd_oracle",
         "sim/fuzzers",
+        "sim/fuzzers/kv",
+        "sim/fuzzers/storage",
     },
     "grpc": {"jepsen/clients", "jepsen/nemesis", "server/client"},
     "h11": {"net/transport"},
@@ -100,6 +109,8 @@ OWNERS = {
         "server/trust",
         "sim/environment",
         "sim/fuzzers",
+        "sim/fuzzers/backup",
+        "sim/fuzzers/membership",
         "sim/tier_2",
     },
     "urllib3": {"server/destinations"},

@@ -119,8 +119,10 @@ def runs_of(seed: int, fuzzers: Mapping[str, int]) -> Iterator[tuple[str, int]]:
 def fuzzers_of(paths: Iterable[str]) -> tuple[str, ...]:
     """Return the fuzzers that check one of these files, or are one of them."""
     files = tuple(paths)
+    own = [path.rpartition("/")[2] for path in files if path.startswith("sim/fuzzers/")]
     return tuple(
         name
         for name, part in PARTS.items()
-        if any(path.startswith((*part.paths, f"sim/fuzzers/{name}")) for path in files)
+        if any(path.startswith(part.paths) for path in files)
+        or any(file.startswith(name) for file in own)
     )

@@ -2,7 +2,9 @@
 
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
+from functools import cache
 from importlib import import_module
+from pathlib import Path
 from random import Random
 from typing import Final
 
@@ -53,7 +55,7 @@ class Fuzzed:
 def fuzz(name: str, seed: int, only: Collection[int] | None = None) -> Fuzzed:
     """Run the fuzzer with a name of `sim.plans.plan.FUZZERS`; with `only`, just these steps."""
     # Imported when needed: some take SQLite and the shell.
-    module = import_module(f"sim.fuzzers.{name}")
+    module = import_module(module_of(name))
     kind: type[Fuzzer] = getattr(module, f"{name.title()}Fuzzer")
     chance = Random(f"{seed}/fuzzer/{name}")
     swarm = Swarm(chance.getrandbits(62))
@@ -79,6 +81,13 @@ def fuzz(name: str, seed: int, only: Collection[int] | None = None) -> Fuzzed:
         limits=[*limits, "the native module" if native else "Python twins"],
         odds=sorted(swarm.unusual.items()),
     )
+
+
+@cache
+def module_of(name: str) -> str:
+    """Return the path of a fuzzer's module: it has the fuzzer's name, in one of the subpackages."""
+    (file,) = Path(__file__).parent.glob(f"*/{name}.py")
+    return f"sim.fuzzers.{file.parent.name}.{name}"
 
 
 def _line(parts: tuple[object, ...]) -> str:

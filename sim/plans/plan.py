@@ -27,7 +27,7 @@ FUZZERS: Final = (
     "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",
     "undo", "batches", "switches",
 )  # fmt: skip
-"""The modules of `sim.fuzzers` that simulate a part of a member."""
+"""The modules in the subpackages of `sim.fuzzers` that simulate a part of a member."""
 APART: Final = "apart"
 """A flag among the arguments of a client's item: a new client performs it, beside the others."""
 

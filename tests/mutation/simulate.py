@@ -22,7 +22,7 @@ from types import CodeType, FunctionType
 from typing import Final
 
 from sim.batches.trial import attempt, batch_plan
-from sim.fuzzers.catalogue import fuzz
+from sim.fuzzers.catalogue import fuzz, module_of
 from sim.plans.plan import FUZZERS
 from tests.mutation.batch import default_runs
 from tests.mutation.probes import HITS
@@ -118,7 +118,7 @@ def _say(**fields: object) -> None:
 
 def main(command: str, *words: str) -> None:
     """Run one of the three commands."""
-    for name in ("sim.tier_2.tier2", *(f"sim.fuzzers.{each}" for each in FUZZERS)):
+    for name in ("sim.tier_2.tier2", *map(module_of, FUZZERS)):
         import_module(name)
     functions = [each for each in gc.get_objects() if type(each) is FunctionType]
     gc.freeze()

@@ -14,7 +14,7 @@ from net.journal import (
 )
 from sim.environment.disk import Directories, DiskFaults, PowerLost, SimDisk
 from sim.environment.platter import Survival
-from sim.fuzzers.journal_model import Witness, Work
+from sim.fuzzers.storage.journal_model import Witness, Work
 
 DIRECTORY = "/member/journal"
 SEGMENT_BYTES = 4096

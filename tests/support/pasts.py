@@ -12,7 +12,7 @@ from server.history.names import DEFINITIONS, Layout
 from server.history.resources import BUILT_IN
 from server.history.restoring import Means
 from server.history.undoing import carry_out, prepare
-from sim.fuzzers.undo_cluster import CoreCluster, ListedSource, change_of
+from sim.fuzzers.backup.undo_cluster import CoreCluster, ListedSource, change_of
 
 LAYOUT = Layout()
 MARKED = {"deletionTimestamp": "2026-01-01T00:00:00Z"}

@@ -35,10 +35,10 @@ from net.raft.delegation import Make
 from net.raft.engine import RaftEngine
 from net.raft.replica import RaftConfig
 from net.raft.replicator import Entry, RaftInput, RaftOutput
-from sim.fuzzers.raft_checks import RaftChecks
-from sim.fuzzers.raft_cluster import RaftCluster, founded
-from sim.fuzzers.raft_conduct import MESSAGE_BYTES, TIMING
-from sim.fuzzers.raft_member import RaftDisk
+from sim.fuzzers.consensus.raft_checks import RaftChecks
+from sim.fuzzers.consensus.raft_cluster import RaftCluster, founded
+from sim.fuzzers.consensus.raft_conduct import MESSAGE_BYTES, TIMING
+from sim.fuzzers.consensus.raft_member import RaftDisk
 from sim.tier_1.models import LogImage
 from tests.support.scripting import cases
 

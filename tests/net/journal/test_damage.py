@@ -8,7 +8,7 @@ from core.model.ids import Index
 from net.journal import JournalDamaged, inspect
 from net.journal.layout import HEADER_BYTES
 from sim.environment.disk import SimDisk
-from sim.fuzzers.journal_model import Picture, content, pack
+from sim.fuzzers.storage.journal_model import Picture, content, pack
 from tests.support.journals import DIRECTORY, open_journal
 
 PACKS = 26

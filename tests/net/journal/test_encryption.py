@@ -17,7 +17,7 @@ from net.journal.layout import (
 )
 from net.journal.scan import segment_path
 from sim.environment.disk import DiskFaults, PowerLost, SimDisk
-from sim.fuzzers.journal_model import Witness, Work, content, pack
+from sim.fuzzers.storage.journal_model import Witness, Work, content, pack
 from tests.support.encryption import NEW, OLD, OTHER, SECRET, keyring
 from tests.support.journals import DIRECTORY, prepare_all
 

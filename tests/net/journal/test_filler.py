@@ -10,7 +10,7 @@ from net.disk import DiskFull
 from net.journal import JournalDamaged, filler, layout
 from net.journal.scan import segment_path, survey
 from sim.environment.disk import DiskFaults, SimDisk
-from sim.fuzzers.journal_model import pack
+from sim.fuzzers.storage.journal_model import pack
 from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal, prepare_all
 
 PAYLOAD = bytes(1_100)

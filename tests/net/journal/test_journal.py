@@ -21,7 +21,7 @@ from net.journal import (
 from net.journal.layout import Header, Position, encode_header
 from net.journal.scan import survey
 from sim.environment.disk import SimDisk
-from sim.fuzzers.journal_model import content, pack
+from sim.fuzzers.storage.journal_model import content, pack
 from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal, prepare_all
 
 

@@ -11,7 +11,7 @@ from net.journal.filler import WORD, filler
 from net.journal.layout import HEADER_BYTES
 from sim.environment.disk import Directories, PowerLost, SimDisk
 from sim.environment.platter import Survival
-from sim.fuzzers.journal_model import Lost, content, pack
+from sim.fuzzers.storage.journal_model import Lost, content, pack
 from tests.support.journals import DIRECTORY, Life, open_journal, prepare_all
 
 DIRECTORIES: tuple[Directories, ...] = ("strict", "ordered")

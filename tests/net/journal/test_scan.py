@@ -9,7 +9,7 @@ from net.journal.filler import filler
 from net.journal.layout import HEAD_BYTES, Position
 from net.journal.scan import segment_path, survey
 from sim.environment.disk import SimDisk
-from sim.fuzzers.journal_model import content, pack
+from sim.fuzzers.storage.journal_model import content, pack
 from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal
 
 WHOLE = 4 * SEGMENT_BYTES

@@ -13,7 +13,7 @@ from net.journal.filler import filler
 from net.journal.scan import segment_path
 from net.journal.spares import Spares
 from sim.environment.disk import DiskFaults, SimDisk
-from sim.fuzzers.journal_model import pack
+from sim.fuzzers.storage.journal_model import pack
 from tests.support.journals import DIRECTORY, SEGMENT_BYTES, open_journal, prepare_all
 
 MIB = 1 << 20

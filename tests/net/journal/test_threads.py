@@ -6,7 +6,7 @@ from threading import Event, Thread
 from core.model.ids import Index
 from net.disk import RealDisk
 from net.journal import Journal, Position, inspect
-from sim.fuzzers.journal_model import content, pack
+from sim.fuzzers.storage.journal_model import content, pack
 
 PACKS = 3000
 SEGMENT_BYTES = 1 << 16

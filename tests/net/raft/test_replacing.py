@@ -2,7 +2,7 @@
 
 from net.raft.replicator import Entry
 from net.raft.roles.follower import CONTRADICTED_ELECTIONS
-from sim.fuzzers.raft_conduct import TIMING
+from sim.fuzzers.consensus.raft_conduct import TIMING
 from tests.support.raft_scripting import Stage
 
 LONG_MS = (CONTRADICTED_ELECTIONS + 2) * TIMING.election_ms

@@ -14,7 +14,7 @@ from server.history.planning import Fate
 from server.history.restoring import KEY_BY_KEY, lost_again
 from server.history.scopes import of_namespace
 from server.history.undoing import Basis, Since, UndoError, carry_out
-from sim.fuzzers.undo_cluster import ListedSource
+from sim.fuzzers.backup.undo_cluster import ListedSource
 from tests.support.pasts import CRD, LAYOUT, MARKED, WIDGETS, Store, encrypted, key, lines, value
 from tests.support.stored_objects import corpus
 

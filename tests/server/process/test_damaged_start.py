@@ -26,7 +26,7 @@ from net.store.store import Store
 from server.configuration.clustering import Joined, KnownMember
 from server.directory.rejoining import Rejoin, is_rejoining, rejoin, resume
 from server.process.damaged_start import DamagedStarts, is_damage
-from sim.fuzzers.journal_model import pack
+from sim.fuzzers.storage.journal_model import pack
 from tests.server.cluster.test_joining import telling
 from tests.support.configured import configured
 from tests.support.control_endpoint import serving_control

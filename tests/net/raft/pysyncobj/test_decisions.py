@@ -3,9 +3,9 @@
 import pytest
 
 from net.raft import pysyncobj
-from sim.fuzzers import raft_conduct
 from sim.fuzzers.catalogue import fuzz
-from sim.fuzzers.raft import RaftFuzzer
+from sim.fuzzers.consensus import raft_conduct
+from sim.fuzzers.consensus.raft import RaftFuzzer
 from tests.support.raft_scripting import SCRIPTS, play
 
 DIFFERENCES = {

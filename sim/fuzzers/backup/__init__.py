@@ -1,0 +1,1 @@
+"""Fuzzers of the ways back to earlier data: backups, the archive of changes, and undo."""

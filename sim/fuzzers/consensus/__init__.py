@@ -1,0 +1,1 @@
+"""Fuzzers of Raft: engines on disks and links, and the log, the backlog and the outbox."""

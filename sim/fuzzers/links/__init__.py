@@ -1,0 +1,1 @@
+"""Fuzzers of the links between members: dialling, greetings, messages and snapshots."""

@@ -1,0 +1,1 @@
+"""Fuzzers of a member's files: the journal, the store, and the jobs that work on them."""
