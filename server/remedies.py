@@ -32,7 +32,10 @@ class Action(StrEnum):
     CORRECT_SETTING = "correct-setting"
     """The problem names the setting, and what is valid."""
     SET_FLAG = "set-flag"
-    """Without a `Step.value` the flag is a switch, or `Step.detail` says how to choose one."""
+    """Without a `Step.value` the flag is a switch, or `Step.detail` says how to choose one.
+
+    After any change of flags or keys, members that run are restarted, one at a time.
+    """
     PUT_FLAGS_BACK = "put-flags-back"
     """Give flags the values with which the member ran before."""
     REMOVE_FLAG = "remove-flag"
@@ -104,6 +107,7 @@ class When(StrEnum):
     """The member's own directory still exists, and is not the one that it was started on."""
     LOST_FOR_GOOD = "lost-for-good"
     """The member that the problem is about will not come back."""
+    ADDRESS_CHANGED = "address-changed"
     QUORUM_RUNS = "quorum-runs"
     MAJORITY_LOST = "majority-lost"
     ALL_LOST = "all-lost"
@@ -233,16 +237,27 @@ def from_json(ways: Sequence[Mapping[str, Any]]) -> Remedy:
     )
 
 
+def mounting(on: Who | tuple[Named, ...] = Who.THIS) -> Remedy:
+    """Return the way back to a member's own directory. One that printed a refusal has stopped."""
+    stop = () if on is Who.THIS else (Step(Action.STOP, on),)
+    start = () if on is Who.THIS else (Step(Action.START, on),)
+    return do(*stop, Step(Action.MOUNT, on), *start, when=When.VOLUME_EXISTS)
+
+
+def recovery_from(survivor: Who | tuple[Named, ...]) -> tuple[Step, ...]:
+    """Return the steps that make a new cluster of one member's data."""
+    return (
+        Step(Action.STOP, Who.ALL),
+        Step(Action.RECOVER, survivor),
+        Step(Action.START, survivor),
+        Step(Action.EMPTY_DIRECTORY, Who.OTHERS),
+        Step(Action.MEMBER_ADD, Who.OTHERS),
+    )
+
+
 CORRECT_SETTING: Final = do(Step(Action.CORRECT_SETTING))
 """For a setting that is wrong in itself."""
-RECOVER: Final = do(
-    Step(Action.STOP, Who.ALL),
-    Step(Action.RECOVER, Who.NEWEST),
-    Step(Action.START, Who.NEWEST),
-    Step(Action.EMPTY_DIRECTORY, Who.OTHERS),
-    Step(Action.MEMBER_ADD, Who.OTHERS),
-    when=When.MAJORITY_LOST,
-)
+RECOVER: Final = do(*recovery_from(Who.NEWEST), when=When.MAJORITY_LOST)
 RESTORE_STEPS: Final = (
     Step(Action.STOP, Who.ALL),
     Step(Action.RESTORE, Who.ALL),
@@ -279,13 +294,13 @@ _WORDING: Final = {
     Action.MOUNT: "give {who} the right volume or data directory",
     Action.FREE_SPACE: "free disk space{on}",
     Action.CORRECT_SETTING: "correct the setting",
-    Action.SET_FLAG: "set {flags}{on}",
+    Action.SET_FLAG: "set {flags}",
     Action.PUT_FLAGS_BACK: "give {flags} as before{on}",
     Action.REMOVE_FLAG: "remove {flags}{on}",
-    Action.SUPPLY_KEY: "give the key with `--encryption-key-file` or `--encryption-key-command`",
+    Action.SUPPLY_KEY: "give {who} the key (`--encryption-key-file`, `--encryption-key-command`)",
     Action.SUPPLY_CERTIFICATE: "put a valid certificate in place{on}",
     Action.UPGRADE: "upgrade {who}",
-    Action.EMPTY_DIRECTORY: "move the data directory of {who} away",
+    Action.EMPTY_DIRECTORY: "move aside the data directory of {who}",
     Action.MOVE_AWAY: "move {path} away",
     Action.DELETE: "delete {path}",
     Action.MEMBER_ADD: "add {who} with {command}",
@@ -307,6 +322,7 @@ _CONDITIONS: Final = {
     When.LASTS: "if this lasts, ",
     When.VOLUME_EXISTS: "if a volume is not mounted or was exchanged, ",
     When.LOST_FOR_GOOD: "if it is lost for good, ",
+    When.ADDRESS_CHANGED: "if it has a new address, ",
     When.QUORUM_RUNS: "if the other members have a quorum, ",
     When.MAJORITY_LOST: "only if a majority has lost its data for good, ",
     When.ALL_LOST: "only if no member has the data any more, ",
@@ -323,7 +339,8 @@ _LOSSES: Final = {
 
 
 def _sentences(way: Way) -> str:
-    before = (None, *(each.on for each in way.steps))
+    # A command that has only the id of a member has not introduced it.
+    before = (None, *(None if "ID" in _COMMANDS.get(e.action, "") else e.on for e in way.steps))
     clauses = [_clause(step, last) for step, last in zip(way.steps, before, strict=False)]
     text = _CONDITIONS[way.when].format(case=way.case) + _listed(clauses, ", and ")
     parts = [f"{text[0].upper()}{text[1:]}.", way.note]
@@ -346,7 +363,8 @@ def _clause(step: Step, last: Who | tuple[Named, ...] | None) -> str:
         who=who, on=on, flags=flags, path=step.path, command=f"`{join(step.command)}`"
     )
     gap = " " if words and step.detail[:1] not in ("", ",", ":") else ""
-    return f"{words}{gap}{step.detail}"
+    # Where a flag is set comes last: the detail says to what.
+    return f"{words}{gap}{step.detail}{on if step.action is Action.SET_FLAG else ''}"
 
 
 def _listed(parts: Sequence[str], last: str = " and ") -> str:

@@ -12,9 +12,11 @@ from server.cli.client import access_of, access_options
 from server.cli.examining import Answers, examine, examine_all, waiting
 from server.client.calls import Access, CallError
 from server.doctor import tables
-from server.doctor.diagnosis import Finding, diagnose, headline, verdict, worst_first
+from server.doctor.diagnosis import diagnose, headline, verdict, worst_first
 from server.doctor.facts import Facts, to_json
+from server.doctor.findings import Finding, finding
 from server.output import json_text, table
+from server.remedies import Action, Step, When, Who, by_hand, do
 
 _COLOURS: Final = {"critical": "red", "warning": "yellow", "healthy": "green", "note": None}
 
@@ -47,7 +49,7 @@ def doctor(
     )
     facts, findings = _consult(access)
     if write_out == "json":
-        listed = to_json(tuple(findings))
+        listed = [each.to_json() for each in findings]
         click.echo(
             json_text({"status": verdict(findings), "findings": listed, "facts": to_json(facts)})
         )
@@ -74,8 +76,8 @@ def _consult(access: Access) -> tuple[Facts | None, list[Finding]]:
             break
         except CallError as fault:
             problem = f"Cannot list what fills the quota: {printable(str(fault))}."
-            remedy = "Check `--user`." if each.login else "Run `trine doctor` again."
-            findings.append(Finding("warning", "endpoint", problem, remedy))
+            remedy = do(by_hand("check `--user`" if each.login else "run `trine doctor` again"))
+            findings.append(finding("warning", "endpoint", problem, remedy))
     return facts, worst_first([*diagnose(facts), *findings])
 
 
@@ -90,18 +92,23 @@ def _endpoint_findings(answers: Answers) -> Iterator[Finding]:
     """Yield what only a client can see. A member that is down explains one failed endpoint."""
     best = answers.facts[answers.best] if answers.facts else None
     if len(answers.faults) > (0 if best is None else len(best.members) - len(best.reports)):
+        remedy = do(by_hand("check `--endpoints`, the TLS files, and that the member runs"))
+        if best is None:
+            start = Step(Action.START, Who.ALL)
+            remedy = remedy | do(
+                start, when=When.OTHERWISE, note="If one ends, its last log line says why."
+            )
         for fault in answers.faults:
-            yield Finding(
+            yield finding(
                 "critical" if best is None else "warning", "endpoint",
                 f"Cannot examine {printable(fault).rstrip('.')}.",
-                "Check `--endpoints`, the TLS files, and that the member runs. If it has ended, "
-                "its last log line says why.",
+                remedy,
             )  # fmt: skip
     if len({each.cluster for each in answers.facts.values()}) > 1:
         which = ", ".join(f"{at} to {each.cluster}" for at, each in answers.facts.items())
-        yield Finding(
+        yield finding(
             "critical", "clusters", f"The endpoints belong to different clusters: {which}.",
-            "Give clients the endpoints of one cluster only: these hold different data.",
+            do(by_hand("give clients the endpoints of one cluster only: their data differs")),
         )  # fmt: skip
 
 

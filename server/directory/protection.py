@@ -13,6 +13,9 @@ from net.backup.protection import Protection
 from server.configuration.config import Config
 from server.directory import layout
 
+CLIENT_TLS_FLAGS: Final = (
+    "listen-client-urls", "cert-file", "key-file", "trusted-ca-file", "client-cert-auth",
+)  # fmt: skip
 _HAD: Final = {
     Protection.SOME_TLS: "with TLS",
     Protection.TLS: "only with TLS",

@@ -113,6 +113,11 @@ class Vitals(NamedTuple):
     is_archive_writer: bool = False
     repairs: tuple[str, ...] | None = None
     """Unacknowledged values of `server.directory.repairs.Repair`; None before release 0.3.0."""
+    protection: int | None = None
+    """What it demands of clients, as `net.backup.protection.Protection`; None if it has only socket
+    files, and before release 0.3.0."""
+    is_encrypted: bool | None = None
+    """Whether it encrypts its files; None before release 0.3.0."""
 
 
 class Member(NamedTuple):

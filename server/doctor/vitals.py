@@ -17,6 +17,7 @@ from net.peers.greeter import Greeter
 from net.transport.tls import file_validity
 from server.configuration.config import Config
 from server.configuration.memory import memory_use, resident_bytes
+from server.directory.protection import offer_of
 from server.directory.rejoining import folders_with_lost_writes
 from server.directory.repairs import unacknowledged
 from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Refused, Vitals
@@ -86,6 +87,7 @@ class Instruments:
         leader = driver.engine.role.leader
         files_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         held = self.held_back() or HeldBack((), ())
+        offered = offer_of(self._config).protection
         return Vitals(
             id=f"{driver.node.config.member_id:x}",
             version=TRINE_BUILD,
@@ -125,6 +127,8 @@ class Instruments:
             raft_engine=self._config.raft_engine,
             compacts_for_room=driver.node.config.compacts_for_room,
             disarms_nospace=driver.node.config.disarms_nospace,
+            protection=None if offered is None else offered.value,
+            is_encrypted=self._config.encryption.source is not None,
         )
 
     def _repairs(self) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ def test_ways_become_sentences_with_their_conditions_and_losses():
     assert (remedy | RECOVER).text == (
         "Start b and c. Or mend the network. Only if a majority has lost its data for good, stop "
         "all members, run `trine recover DIR` on the member with the newest data, start it, move "
-        "the data directory of the other members away, and add them with `trine member add NAME "
+        "aside the data directory of the other members, and add them with `trine member add NAME "
         "--peer-urls URL`. This loses writes that the chosen member lacks and writes that only "
         "the old files have."
     )

@@ -22,6 +22,7 @@ from server.doctor.facts import (
 )
 from server.doctor.history import DAY_S, History, Sample, sync_p99_ms
 from server.doctor.page import status_page
+from server.remedies import Action, Named, When
 from tests.support.browser import Document
 from tests.support.examined import GIB, NOW_S, cluster, member, usage
 from tests.support.sources import CHECKOUT
@@ -69,7 +70,7 @@ SICK = [
      cluster(activity=active(limits=(Limit("/a/", 80, 100),)))),
     ("critical limit", "A prefix has reached its limit",
      cluster(activity=active(limits=(Limit("/a/", 100, 100), Limit("/b/", 9, 9))).without_names())),
-    ("critical limit", "or raise `--quota-backend-bytes`",
+    ("critical limit", "Or set `--quota-backend-bytes` higher",
      cluster(activity=active(limits=(Limit("/a/", 100, 50, is_lowered=True),)))),
     ("warning churn", "The quota forced 10 compactions",
      cluster(*(member(name, recent=Recent(forced_compactions=5)) for name in "ab"))),
@@ -93,7 +94,7 @@ SICK = [
              member("b", linked=("a",)),
              member("c", linked=(), leader="", refuses_clients=True, applied_index=7,
                     applied_term=2, refused=(Refused("a", "two-histories", 80, 3, True),)))),
-    ("critical histories", "same restore", on_b(refused=(Refused("f", "other-cluster"),))),
+    ("critical histories", "trine restore", on_b(refused=(Refused("f", "other-cluster"),))),
     ("warning directory", "trine member add", on_b(refused=(Refused("f", "other-not-added"),))),
     ("warning replaced", "trine acknowledge DIR", on_b(repairs=("was-replaced",))),
     ("warning damage", "trine acknowledge DIR", on_b(repairs=("was-damaged",))),
@@ -103,6 +104,14 @@ SICK = [
     ("critical quorum, warning directory, warning vote", "reaches 1 of 2 voters",
      cluster(member("a", leader=""), member("b", leader="c")._replace(role="joining"),
              member("c", leader="", refuses_clients=True))),
+    ("warning protection", "node-b serves clients without TLS",
+     cluster(member("a", protection=3), member("b", protection=1))),
+    ("warning protection", "node-b serves clients without a certificate",
+     cluster(member("a", protection=3), member("b", protection=2))),
+    ("warning protection", "node-b stores the data unencrypted",
+     cluster(member("a", is_encrypted=True), member("b", is_encrypted=False))),
+    ("warning vote, note voters, note version", "node-c does not vote yet",
+     cluster(silent("c", OLDER_RELEASE)._replace(role="joining"))),
     ("critical lost", "LOST-WRITES", on_b(lost_writes=1)),
     ("warning directory", "the leader replaces it",
      on_b(refuses_clients=True, leader="", refused=(Refused("a", "outdated"),))),
@@ -127,7 +136,7 @@ SICK = [
     ("critical quota, warning compaction", "frees 1.0 GiB",
      cluster(used_bytes=2 * GIB, history_bytes=GIB)),
     ("warning compaction", "100,000 old versions take 128.0 MiB", cluster(**GROWN)),
-    ("warning compaction", "shorten", cluster(member("b", has_auto_compaction=True), **GROWN)),
+    ("warning compaction", "shorter", cluster(member("b", has_auto_compaction=True), **GROWN)),
     ("note backup", "No backups are scheduled", on_all(backup_interval_s=0)),
     ("critical backup", "for 3 h", on_all(backup_last_s=NOW_S - 10_800)),
     ("critical backup", "No backup has succeeded", on_all(backup_last_s=0)),
@@ -135,7 +144,7 @@ SICK = [
     ("warning archive", "for 3 min", on_all(archive_interval_s=10, archive_until_s=NOW_S - 180)),
     ("warning archive", "has had no new segment", on_all(archive_interval_s=10)),
     ("warning archive", "got a gap", on_b(**ARCHIVING, recent=Recent(archive_gaps=1))),
-    ("warning disk", "Free 12.0 MiB", on_b(disk_free_bytes=500 << 20)),
+    ("warning disk", ", 12.0 MiB", on_b(disk_free_bytes=500 << 20)),
     ("critical damage", "A file of node-b is damaged", on_b(is_damaged=True, damage_found=1)),
     ("warning damage", "repaired 2 damaged files", on_b(damage_found=2)),
     ("warning sync", "over 128 ms", on_b(recent=Recent(syncs=100, sync_p99_ms=256))),
@@ -155,6 +164,7 @@ SICK = [
      on_b(slow_watchers=2, recent=Recent(watchers_stay_behind=True))),
 ]  # fmt: skip
 WELL = [
+    cluster(member("a", protection=3, is_encrypted=True), member("b", protection=3)),
     cluster(*KEEPING_ROOM, used_bytes=GIB * 15 // 8, history_bytes=GIB),
     cluster(activity=active(limits=(Limit("/a/", 79, 100),))),
     cluster(),
@@ -270,8 +280,54 @@ def test_no_remedy_waits_for_a_leader_that_has_lost_its_own_data(refused) -> Non
     emptied = member("c", leader="", refuses_clients=True, refused=refused)
     found = diagnose(cluster(member("a", leader=""), member("b", leader="c"), emptied))
     assert [each.check for each in found] == ["leader", "directory"]
-    assert found[1].remedy.startswith("Only a leader can")
+    assert "Only a leader can" in found[1].problem
+    assert "the leader" not in found[1].remedy
 
 
 def test_acknowledged_damage_is_no_finding() -> None:
     assert diagnose(on_b(damage_found=2, repairs=())) == []
+
+
+def ways(facts: Facts, check: str) -> list[tuple[When, list[tuple[Action, object]]]]:
+    remedy = next(each.ways for each in diagnose(facts) if each.check == check)
+    return [(way.when, [(step.action, step.on) for step in way.steps]) for way in remedy.ways]
+
+
+def only(*names: str) -> tuple[Named, ...]:
+    return tuple(Named(each, f"node-{each}") for each in names)
+
+
+def test_every_finding_has_the_data_of_its_text() -> None:
+    found = [each for _, _, facts in SICK for each in diagnose(facts)]
+    assert [each.remedy for each in found] == [each.ways.text for each in found]
+
+
+def test_a_lost_quorum_is_mended_without_a_loss_first() -> None:
+    empty = member("b", linked=("a",), leader="", refuses_clients=True)
+    found = ways(cluster(member("a", linked=("b",), leader=""), empty, silent("c")), "quorum")
+    assert [(when, steps[-2:]) for when, steps in found[:2]] == [
+        (When.VOLUME_EXISTS, [(Action.MOUNT, only("b")), (Action.START, only("b"))]),
+        (When.ALWAYS, [(Action.START, only("c"))]),
+    ]
+    assert [when for when, _ in found[2:]] == [When.LASTS, When.MAJORITY_LOST, When.ALL_LOST]
+
+
+def test_a_member_that_leads_itself_but_serves_no_client_is_not_the_history_to_keep() -> None:
+    alone = member("c", leader="c", linked=(), refuses_clients=True, applied_term=9,
+                   refused=(Refused("a", "two-histories", 80, 3, True),))  # fmt: skip
+    serving = (member(name, refused=(Refused("c", "two-histories", 7, 9, True),)) for name in "ab")
+    first, second, _ = ways(cluster(*serving, alone), "histories")
+    assert first == (When.CHOICE, [(Action.REJOIN, only("c"))])
+    assert (Action.RECOVER, only("c")) in second[1]
+
+
+def test_no_member_is_stopped_for_its_volume_while_the_quorum_needs_it() -> None:
+    replaced = member("b", linked=("a",), repairs=("was-replaced",))
+    needed = ways(cluster(member("a", linked=("b",)), replaced, silent("c")), "replaced")
+    assert [action for action, _ in needed[0][1]] == [Action.WAIT]
+    assert ways(on_b(repairs=("was-replaced",)), "replaced")[0][1][0] == (Action.STOP, only("b"))
+
+
+def test_an_unknown_alarm_is_not_disarmed_together_with_corrupt() -> None:
+    facts = cluster(alarms=(Alarm("7", "a"), Alarm("CORRUPT", "b")))
+    assert [action for action, _ in ways(facts, "alarm")[0][1]] == [Action.WAIT]

@@ -1,0 +1,42 @@
+"""What the rules of `trine doctor` return: findings, each with its remedy as text and as data."""
+
+from typing import Final, Literal, NamedTuple
+
+from server.doctor.facts import Facts
+from server.doctor.history import RECENT_S
+from server.doctor.wording import span_text
+from server.remedies import Named, Remedy
+
+Severity = Literal["critical", "warning", "note"]
+LATELY: Final = f"in the last {span_text(RECENT_S)}"
+
+
+class Finding(NamedTuple):
+    """One thing that is wrong. A note is worth knowing, and leaves the cluster healthy."""
+
+    severity: Severity
+    check: str
+    """The name of the rule, for scripts."""
+    problem: str
+    remedy: str
+    member: str = ""
+    """The id of the member that it is about, if it is about one."""
+    ways: Remedy | None = None
+    """The data that `remedy` was made from. Every finding of Trine has it."""
+
+    def to_json(self) -> dict[str, object]:
+        """Return it as `trine doctor -w json` prints it."""
+        return self._asdict() | {"ways": [] if self.ways is None else self.ways.to_json()}
+
+
+def finding(
+    severity: Severity, check: str, problem: str, remedy: Remedy, member: str = ""
+) -> Finding:
+    """Return a finding whose advice is made from this remedy."""
+    return Finding(severity, check, problem, remedy.text, member, remedy)
+
+
+def named(facts: Facts, *ids: str) -> tuple[Named, ...]:
+    """Return the members with these ids, for a step. One of another cluster has no name."""
+    names = {each.id: each.name for each in facts.members}
+    return tuple(Named(each, names.get(each, "")) for each in ids)
