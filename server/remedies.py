@@ -4,6 +4,8 @@
     Way       a condition, and steps in their order
     Step      one action, the members that it is done on, its arguments, and what it gives up
 
+A member that has refused to start is started again after the steps of a way.
+
 Rule: pure. Each action has one wording, so text and data cannot disagree. A step that may lose
 acknowledged writes always says so in both. `to_json` is a format: names are added, never changed.
 """
@@ -212,6 +214,25 @@ class Remedy:
         ]
 
 
+@frozen
+class Refusal:
+    """Why something is refused, and what to do. `str` gives both."""
+
+    problem: str
+    remedy: Remedy
+
+    def __str__(self) -> str:
+        return self.remedy.after(self.problem)
+
+
+class RemediedError(Exception):
+    """An error whose text ends with its remedy. Only callers outside Trine leave that out."""
+
+    def __init__(self, problem: str = "", remedy: Remedy | None = None) -> None:
+        super().__init__(problem if remedy is None else remedy.after(problem))
+        self.remedy = remedy
+
+
 def do(*steps: Step, when: When = When.ALWAYS, case: str = "", note: str = "") -> Remedy:
     """Return a remedy with one way."""
     return Remedy((Way(steps, when, case, note),))
@@ -264,6 +285,12 @@ RESTORE_STEPS: Final = (
     Step(Action.START, Who.ALL),
 )
 RESTORE: Final = do(*RESTORE_STEPS, when=When.ALL_LOST)
+START_EMPTY: Final = do(
+    Step(Action.EMPTY_DIRECTORY, detail=", so that it gets the data from them"),
+    when=When.QUORUM_RUNS,
+)
+AFTER_DAMAGE: Final = START_EMPTY | RESTORE
+"""For a member whose files cannot be used."""
 
 
 # The text.
@@ -323,7 +350,7 @@ _CONDITIONS: Final = {
     When.VOLUME_EXISTS: "if a volume is not mounted or was exchanged, ",
     When.LOST_FOR_GOOD: "if it is lost for good, ",
     When.ADDRESS_CHANGED: "if it has a new address, ",
-    When.QUORUM_RUNS: "if the other members have a quorum, ",
+    When.QUORUM_RUNS: "if other members have a quorum, ",
     When.MAJORITY_LOST: "only if a majority has lost its data for good, ",
     When.ALL_LOST: "only if no member has the data any more, ",
     When.COPIES_PUT_BACK: "if you have put copies back on purpose, ",

@@ -160,7 +160,7 @@ class Maintenance:
         self.on_removed = on_removed
         """Called once when this member was removed from the cluster; it ends the member."""
         self.doctor = doctor
-        self._is_removed = False
+        self.is_removed = False
         self.health = HealthService()
         self.on_directory_change = on_directory_change
         """The mesh calls it when other members accept or refuse this data directory."""
@@ -243,13 +243,13 @@ class Maintenance:
         self.health.set_serving(self._driver.disk_delay.state.is_ready and not self.awaits_vote)
         self.repair.mind()
         node = self._driver.node
-        if not self._is_removed and node.membership.is_removed(node.state):
+        if not self.is_removed and node.membership.is_removed(node.state):
             self.removed()
 
     def removed(self) -> None:
         """Shut down because this member was removed, as its log or the other members say."""
-        if not self._is_removed:
-            self._is_removed = True
+        if not self.is_removed:
+            self.is_removed = True
             self._log.warn("the member has been permanently removed from the cluster")
             self._log.warn("data-dir used by this member must be removed")
             self.on_removed()

@@ -101,3 +101,12 @@ class MemberHandle:
     def repair_store(self) -> None:
         """Replace a damaged store at once. Call it after the loop is closed, before the files."""
         self._maintenance.repair_store()
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether the member stops because its cluster has removed it."""
+        return self._maintenance.is_removed
+
+    def removed(self) -> None:
+        """Stop the member, because another one has said that it was removed."""
+        self._maintenance.removed()

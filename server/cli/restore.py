@@ -128,7 +128,7 @@ def _restore(
                 exact = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wish.time_ms // 1000))
                 raise RestoreError(f"that is another time on each member: give --at {exact} to all")
             if plan.protection_refusal and is_complete:
-                raise RestoreError(plan.protection_refusal)
+                raise RestoreError(plan.protection_refusal.problem, plan.protection_refusal.remedy)
             plan.require_others_stopped()
             if is_dry:
                 say("\nNothing was changed.")

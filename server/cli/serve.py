@@ -22,12 +22,16 @@ from server.configuration.arguments import ArgumentError, ConfigFileError, Setti
 from server.configuration.config import ConfigError, data_dir_of
 from server.configuration.flags import Flag, variable
 from server.configuration.ignored_flags import REFUSED
-from server.configuration.logs import open_log
+from server.configuration.logs import early_log, open_log
 from server.configuration.settings import ALL_FLAGS, ALL_SECTIONS, gather
 from server.configuration.text_file import read_text
 from server.process.arenas import share_heap
 from server.process.importing import importing
 from server.process.starting import checked_config, configured, run_logged
+from server.remedies import (
+    CORRECT_SETTING,
+    Remedy,
+)
 from server.version import ETCD_VERSION, TRINE_BUILD
 
 _METAVARS: Final = {
@@ -100,7 +104,7 @@ def serve(arguments: dict[str, Setting], *, is_dry: bool = False) -> None:
             sys.exit(try_takeover(configured(settings)))
         config, outputs = checked_config(settings)
     except ConfigError as fault:
-        _refuse(*fault.sentences)
+        _refuse(*fault.sentences, remedy=fault.remedy)
     except ConfigFileError as fault:
         _refuse(str(fault))
     with importing():
@@ -114,9 +118,11 @@ def serve(arguments: dict[str, Setting], *, is_dry: bool = False) -> None:
     sys.exit(code)
 
 
-def _refuse(*sentences: str) -> NoReturn:
+def _refuse(*sentences: str, remedy: Remedy = CORRECT_SETTING) -> NoReturn:
     for sentence in sentences:
         click.echo(escaped_lines(f"trine serve: {sentence}"), err=True)
+    if remedy != CORRECT_SETTING and not sys.stderr.isatty():
+        early_log().fatal("cannot start", reason=" ".join(sentences), ways=remedy.to_json())
     sys.exit(2)
 
 

@@ -48,14 +48,36 @@ from server.configuration.dqlite import JOIN
 from server.configuration.storage_directory import look
 from server.directory.join_file import joined_of, text_of
 from server.http.control import CLUSTER_ID_HEADER
+from server.remedies import (
+    RESTORE,
+    Action,
+    Named,
+    RemediedError,
+    Remedy,
+    Step,
+    When,
+    Who,
+    do,
+    mounting,
+)
 
 ASK_S_MAX: Final = 12.0
 """A membership change takes up to ten seconds during an election."""
 RETRY_S: Final = 1.0
 _Ask = Callable[[Callable[[], Joined]], Awaitable[Joined]]
+_NO_ANSWER: Final = (
+    do(Step(Action.START, Who.OTHERS))
+    | do(Step(Action.MEND_NETWORK), when=When.LASTS)
+    | do(
+        Step(Action.SET_FLAG, flags=("initial-cluster",), detail="to the present members"),
+        when=When.CASE,
+        case="those that it names have left",
+    )
+    | RESTORE
+)
 
 
-class JoinError(Exception):
+class JoinError(RemediedError):
     """This member cannot join its cluster; the text says why and what to do."""
 
 
@@ -101,8 +123,8 @@ def remembered(data_dir: str) -> Joined | None:
         return None
     except (KeyError, TypeError, ValueError) as fault:
         raise JoinError(
-            f"{path} is damaged, so the cluster to join is unknown: move the data directory away, "
-            "and start with an empty one"
+            f"{path} is damaged, so the cluster to join is unknown",
+            do(Step(Action.EMPTY_DIRECTORY)),
         ) from fault
 
 
@@ -132,11 +154,12 @@ def listed(config: Config) -> Joined:
         _check_replaceable(config, mine[0])
         return Joined(cluster_id, mine[0].id, members)
     if without_this:
-        raise JoinError(_unknown(config, without_this))
+        raise JoinError(*_unknown(config, without_this))
     told = "; ".join(faults) or "--initial-cluster names no other member"
     raise NoAnswerError(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from "
-        f"the given URLs: {told}"
+        f"the given URLs: {told.removesuffix('.')}",
+        _NO_ANSWER,
     )
 
 
@@ -187,9 +210,11 @@ def _listed_by_caller(config: Config, log: Logger) -> Joined | None:
 
 def _check_replaceable(config: Config, own: KnownMember) -> None:
     if own.name and not own.is_named:
+        remove = Step(Action.MEMBER_REMOVE, (Named(f"{own.id:x}", own.name),))
         raise JoinError(
             f"member {own.id:x} has already been bootstrapped: its data is not in "
-            f"{config.data_dir}; remove it from the cluster and add it anew"
+            f"{config.data_dir}",
+            mounting() | do(remove, _adding(config)),
         )
 
 
@@ -274,25 +299,39 @@ def _members(document: object) -> tuple[KnownMember, ...]:
 
 def _check_counts(config: Config, members: Sequence[KnownMember]) -> None:
     """Refuse an `--initial-cluster` that differs from the member list, with etcd's texts."""
+    own = set(config.advertise_peer)
+    listing = ",".join(
+        f"{config.name if own & set(each.peer_urls) else each.name or f'{each.id:x}'}={url}"
+        for each in members
+        for url in each.peer_urls
+    )
+    remedy = do(Step(Action.SET_FLAG, flags=("initial-cluster",), value=listing))
     if len(members) != len(config.initial_cluster):
         there = ",".join(f"{each.name or '(new)'}={'+'.join(each.peer_urls)}" for each in members)
         raise JoinError(
             "error validating peerURLs: member count is unequal: --initial-cluster names "
-            f"{len(config.initial_cluster)}, the cluster has {len(members)}: {there}"
+            f"{len(config.initial_cluster)}, the cluster has {len(members)}: {there}",
+            remedy,
         )
     wanted = {url for one in config.initial_cluster for url in one.peer_urls}
     for each in members:
         if not wanted & set(each.peer_urls):
             raise JoinError(
                 "error validating peerURLs: PeerURLs: no match found for existing member "
-                f"({each.id:x}, {', '.join(each.peer_urls)}): add it to --initial-cluster"
+                f"({each.id:x}, {', '.join(each.peer_urls)})",
+                remedy,
             )
 
 
-def _unknown(config: Config, members: Sequence[KnownMember]) -> str:
+def _unknown(config: Config, members: Sequence[KnownMember]) -> tuple[str, Remedy]:
     there = ", ".join(url for each in members for url in each.peer_urls)
-    own = ",".join(config.advertise_peer)
-    return (
-        f"the cluster does not know {own} (it knows {there}): add it first: "
-        f"etcdctl member add {config.name} --peer-urls={own}"
-    )
+    own, remedy = ",".join(config.advertise_peer), do(_adding(config))
+    # Under its name the cluster lists another address: a second entry would count as a dead voter.
+    if old := next((each for each in members if each.name == config.name), None):
+        update = Step(Action.MEMBER_UPDATE, (Named(f"{old.id:x}", old.name),), value=own)
+        remedy = do(update, when=When.ADDRESS_CHANGED) | remedy
+    return f"the cluster does not know {own} (it knows {there})", remedy
+
+
+def _adding(config: Config) -> Step:
+    return Step(Action.MEMBER_ADD, (Named("", config.name),), value=",".join(config.advertise_peer))

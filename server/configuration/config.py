@@ -37,6 +37,7 @@ from server.configuration.settings import Notice, Settings, flag_of
 from server.configuration.transport import cipher_notices, client_tls
 from server.configuration.urls import UrlError, is_everywhere, listening
 from server.directory import layout
+from server.remedies import CORRECT_SETTING, Refusal, Remedy
 
 if TYPE_CHECKING:
     from server.trust.join_token import JoinToken
@@ -57,10 +58,16 @@ _UNDECODED: Final = re.compile(r"[\ud800-\udfff]")
 
 
 class ConfigError(Exception):
-    """Invalid configuration; `sentences` has every error found, each on one short line."""
+    """Invalid configuration; `sentences` has every error found, each on one short line.
 
-    def __init__(self, sentences: Sequence[str]) -> None:
-        self.sentences = tuple(excerpt(each, _SENTENCE_CHARACTERS_MAX) for each in sentences)
+    `remedy` is that of the first error that has its own, else `CORRECT_SETTING`.
+    """
+
+    def __init__(self, sentences: Sequence[str | Refusal], remedy: Remedy | None = None) -> None:
+        own = (each.remedy for each in sentences if isinstance(each, Refusal))
+        self.remedy = remedy or next(own, CORRECT_SETTING)
+        texts = (f"{each}." if isinstance(each, Refusal) else each for each in sentences)
+        self.sentences = tuple(excerpt(each, _SENTENCE_CHARACTERS_MAX) for each in texts)
         super().__init__("\n".join(self.sentences))
 
 

@@ -37,17 +37,28 @@ from server.configuration.memory import (
 from server.configuration.settings import Notice
 from server.directory import layout
 from server.directory.state import ETCD, TRACES, State, inspect
+from server.remedies import (
+    Action,
+    Refusal,
+    Step,
+    When,
+    by_hand,
+    do,
+    mounting,
+)
 
 # A smaller quota is useless: the first kube-apiserver would fill it.
 QUOTA_LEAST_BYTES: Final = 16 << 20
 _UNEXPANDED: Final = re.compile(r"""^~|\$[A-Za-z_{(]|^(['"]).*\1$""")
 """Manifests, units and --env-files do not expand these: a directory of that name would be made."""
-_TAKE_DATA: Final = "take its data to another directory with trine snapshot restore or trine move"
+_TAKE_DATA: Final = do(
+    by_hand("take its data to another directory with `trine snapshot restore` or `trine move`")
+)
 
 
 def preflight(config: Config) -> Config:
     """Return the configuration with the effective quota. Raises ConfigError."""
-    faults = [*_files(config), *_directories(config)]
+    faults: list[str | Refusal] = [*_files(config), *_directories(config), *_paths(config)]
     faults += key_file_faults(config.encryption, config.data_dir)
     if not is_begun(config.data_dir) and not is_for_takeover(config.data_dir):
         faults += config.founding_faults
@@ -139,7 +150,7 @@ def _too_large(asked: int, most: int, limit: MemoryLimit) -> str:
     )
 
 
-def _files(config: Config) -> Iterator[str]:
+def _files(config: Config) -> Iterator[str | Refusal]:
     for prefix, tls in (("", config.client_tls), ("peer-", config.peer_tls)):
         if tls is not None:
             yield from _tls_files(prefix, tls)
@@ -154,7 +165,7 @@ def _files(config: Config) -> Iterator[str]:
             yield f"--auth-token: cannot read {error.filename}: {error.strerror}."
 
 
-def _tls_files(prefix: str, tls: TlsOptions) -> Iterator[str]:
+def _tls_files(prefix: str, tls: TlsOptions) -> Iterator[Refusal]:
     crl_flag = "client-crl-file" if not prefix else "peer-crl-file"
     named = (
         (f"{prefix}cert-file", tls.cert_file),
@@ -169,10 +180,13 @@ def _tls_files(prefix: str, tls: TlsOptions) -> Iterator[str]:
             with open(path, "rb"):
                 pass
         except OSError as fault:
-            yield f"--{flag}={path}: cannot read it: {fault.strerror}."
+            yield Refusal(
+                f"--{flag}={path}: cannot read it: {fault.strerror}",
+                do(Step(Action.SUPPLY_CERTIFICATE, flags=(flag,), path=path)),
+            )
 
 
-def _directories(config: Config) -> Iterator[str]:
+def _directories(config: Config) -> Iterator[str | Refusal]:
     state = inspect(RealDisk(), config.data_dir)
     owner = _stranger(config.data_dir, state)
     if config.restore is not None and (
@@ -180,31 +194,42 @@ def _directories(config: Config) -> Iterator[str]:
     ):
         pass  # The restore replaces that.
     elif state.unfinished is not None:
-        yield f"--data-dir={config.data_dir}: {state.remedy(config.data_dir)}."
+        refusal = state.refusal(config.data_dir)
+        yield Refusal(f"--data-dir={config.data_dir}: {refusal.problem}", refusal.remedy)
     elif owner == "etcd" and owner_of(config.data_dir) == TRINE:
-        yield (
+        away = Step(Action.MOVE_AWAY, path=os.path.join(config.data_dir, layout.ETCD_FOLDER))
+        yield Refusal(
             f"--data-dir={config.data_dir}: etcd was started in this directory, and has a store of "
-            "its own there. Trine's data is whole. To go on with it, move "
-            f"{os.path.join(config.data_dir, layout.ETCD_FOLDER)} away; what clients wrote to "
-            "etcd is only in that folder. To restore a backup instead, run trine restore."
-        )
+            "its own there. Trine's data is whole",
+            do(away, when=When.CHOICE, case="go on with it",
+               note="What clients wrote to etcd is only in that folder.")
+            | do(Step(Action.RESTORE), when=When.CHOICE, case="restore a backup instead"),
+        )  # fmt: skip
     elif owner is not None and owner_of(config.data_dir) == TRINE:
-        yield (
+        traces = (os.path.join(config.data_dir, trace) for trace, each in TRACES if each == owner)
+        yield Refusal(
             f"--data-dir={config.data_dir}: {owner} was started in this directory, and has files "
-            f"of its own there. Trine's data is whole. To go on with it, move {_traces(owner)} "
-            f"away; what clients wrote to {owner} is not in Trine's data."
-        )
+            "of its own there. Trine's data is whole",
+            do(*(Step(Action.MOVE_AWAY, path=each) for each in traces),
+               when=When.CHOICE, case="go on with it",
+               note=f"What clients wrote to {owner} is not in Trine's data."),
+        )  # fmt: skip
     elif owner is not None:
-        yield (
+        yield Refusal(
             f"--data-dir={config.data_dir}: it contains data of {owner}, on which a member cannot "
-            f"start: {_TAKE_DATA}."
+            "start",
+            _TAKE_DATA,
         )
     elif not is_begun(config.data_dir) and (found := around(config.data_dir)) is not None:
-        advice = "use that one" if found.owner in (TRINE, "etcd") else _TAKE_DATA
-        yield (
+        use = do(Step(Action.SET_FLAG, flags=("data-dir",), value=found.path))
+        yield Refusal(
             f"--data-dir={config.data_dir}: the data directory of {found.owner} is {found.path}, "
-            f"and a member would start without data here: {advice}."
+            "and a member would start without data here",
+            use if found.owner in (TRINE, "etcd") else _TAKE_DATA,
         )
+
+
+def _paths(config: Config) -> Iterator[str | Refusal]:
     for flag, path in (("data-dir", config.data_dir), ("wal-dir", config.journal_dir)):
         existing = _nearest_existing(path)
         if _UNEXPANDED.search(path) and not is_begun(config.data_dir):
@@ -213,14 +238,18 @@ def _directories(config: Config) -> Iterator[str]:
                 "itself."
             )
         if os.path.islink(existing) and not os.path.exists(existing):
-            yield (
+            yield Refusal(
                 f"--{flag}={path}: {existing} is a link to {os.readlink(existing)}, which does not "
-                "exist: is a disk not mounted?"
+                "exist",
+                mounting() | do(Step(Action.CORRECT_SETTING), when=When.OTHERWISE),
             )
         elif not os.path.isdir(existing):
             yield f"--{flag}={path}: {existing} is a file, not a directory: give another path."
         elif not os.access(existing, os.R_OK | os.W_OK | os.X_OK):
-            yield f"--{flag}={path}: no permission to write in {existing}: change its owner."
+            yield Refusal(
+                f"--{flag}={path}: no permission to write in {existing}",
+                do(by_hand("change its owner")),
+            )
 
 
 def _open_to_others(config: Config) -> Iterator[Notice]:
@@ -245,10 +274,6 @@ def _stranger(data_dir: str, state: State) -> str | None:
     if is_for_takeover(data_dir):
         return None
     return state.stranger or (None if state.has_data else owner_of(data_dir))
-
-
-def _traces(owner: str) -> str:
-    return " and ".join(trace for trace, each in TRACES if each == owner)
 
 
 def _nearest_existing(path: str) -> str:

@@ -26,6 +26,14 @@ from net.store import meta
 from net.store.batch import Batch, Note
 from net.store.store import Store
 from server.directory.refusals import RefusedToStartError
+from server.remedies import (
+    START_EMPTY,
+    Action,
+    Step,
+    by_hand,
+    do,
+    mounting,
+)
 
 FOUNDERS_MAX = 1_000
 FIRST_RELEASE_LIFE = 1
@@ -53,8 +61,15 @@ def identify(
     if number not in (0, noted) or (is_restored and not number and journal.last_index):
         raise RefusedToStartError(
             f"{store.path} and the journal belong to different data directories: the journal is "
-            f"{'from before the restore' if is_restored else 'that of another one'}; move it away "
-            "(--wal-dir, or the folder journal), or put back the store that it belongs to"
+            f"{'from before the restore' if is_restored else 'that of another one'}",
+            mounting()
+            | do(
+                by_hand(
+                    "move it away (`--wal-dir`, or the folder journal), or put back the store "
+                    "that it belongs to"
+                )
+            )
+            | START_EMPTY,
         )
     number = noted or number or successor or bits(64) or 1
     if not noted:
@@ -124,7 +139,8 @@ def _owner(data: bytes) -> tuple[int, tuple[int, ...]]:
     except StructError as error:
         raise RefusedToStartError(
             f"this version of Trine cannot read the {len(data)} bytes that name the owner of the "
-            "journal: use the version that wrote them"
+            "journal",
+            do(Step(Action.UPGRADE, detail="to the version that wrote them")),
         ) from error
 
 

@@ -93,6 +93,16 @@ from server.directory.records import lock_directory, read_text, write_text
 from server.directory.refusals import (
     DamagedDirectoryError,
     RefusedToStartError as RefusedToStartError,
+    after_removal,
+)
+from server.remedies import (
+    AFTER_DAMAGE,
+    Action,
+    Step,
+    When,
+    by_hand,
+    do,
+    mounting,
 )
 
 Engine = Callable[[int, raft.LogBounds, Journal], raft.Replicator]
@@ -288,7 +298,7 @@ def _keep_protection(store: Store, offer: Offer | None) -> None:
         return
     had = noted_protection(store.meta.notes)
     if refusal := offer.refusal(had):
-        raise RefusedToStartError(refusal)
+        raise RefusedToStartError(refusal.problem, refusal.remedy)
     if store.meta.notes.get(PROTECTION_NOTE) != (note := offer.kept(had).note):
         with suppress(DiskFull):  # A member starts on a full disk; its next start notes it.
             write_notes(store, {PROTECTION_NOTE: note})
@@ -345,7 +355,8 @@ def _driver(
     if store.meta.member_id in state.removed:
         raise RefusedToStartError(
             "the member has been permanently removed from the cluster; "
-            f"data-dir used by this member must be removed: {where.data}"
+            f"data-dir used by this member must be removed: {where.data}",
+            after_removal(),
         )
     node = Node(state, _with_member(config, store.meta.member_id))
     node.tokens.restart_after(journal.last_index)
@@ -411,18 +422,29 @@ def _check_format(where: Directory) -> None:
             return
         if text == ENCRYPTED_TEXT:
             raise RefusedToStartError(
-                f"{where.data} is encrypted: give --encryption-key-file or "
-                "--encryption-key-command, or make it plain with trine encryption decrypt"
+                f"{where.data} is encrypted",
+                do(Step(Action.SUPPLY_KEY))
+                | do(
+                    by_hand("run `trine encryption decrypt`"),
+                    when=When.CHOICE,
+                    case="make it plain",
+                ),
             )
         if _OTHER_FORMAT.match(text):
             raise RefusedToStartError(
-                f"{path} says {text.strip()!r}; this build reads format {FORMAT}: "
-                "use the build that wrote it, or restore a backup with trine restore"
+                f"{path} says {text.strip()!r}; this build reads format {FORMAT}",
+                do(Step(Action.UPGRADE, detail="to the build that wrote it")) | AFTER_DAMAGE,
             )
         if text not in ("", FORMAT_TEXT):
             raise DamagedDirectoryError(
-                f"{path} is damaged, and names no format: check the disk; if no newer build has "
-                "run here, delete this file"
+                f"{path} is damaged, and names no format",
+                do(
+                    by_hand("check the disk"),
+                    Step(Action.DELETE, path=path),
+                    when=When.CASE,
+                    case="no newer build has run here",
+                )
+                | AFTER_DAMAGE,
             )
     if has_keys:
         mark_encrypted(disk, where.data, where.journal)
@@ -490,9 +512,14 @@ def _check_journal_covers_store(journal: Journal, store: Store) -> None:
         raise DamagedDirectoryError(
             f"INV-LOG-COVERS-STATE: the store is at index {index}, the journal holds "
             f"{journal.first_index} to {journal.last_index}: the journal was deleted or has lost "
-            "records, or one of the two is an old copy. If the member ran with another --wal-dir, "
-            "give that one, and see that its disk is mounted; else restore a backup with "
-            "trine restore"
+            "records, or one of the two is an old copy",
+            mounting()
+            | do(
+                Step(Action.PUT_FLAGS_BACK, flags=("wal-dir",)),
+                when=When.CASE,
+                case="the member ran with another `--wal-dir`",
+            )
+            | AFTER_DAMAGE,
         )
 
 
@@ -572,7 +599,7 @@ def _load(store: Store) -> tuple[State, list[int]]:
             return _read(store)
     except BrokenStateError as error:
         raise RefusedToStartError(
-            f"{store.path} is inconsistent: {error}; run trine check, then trine restore"
+            f"{store.path} is inconsistent: {error}; trine check shows more", AFTER_DAMAGE
         ) from error
 
 

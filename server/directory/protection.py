@@ -12,6 +12,14 @@ from attrs import frozen
 from net.backup.protection import Protection
 from server.configuration.config import Config
 from server.directory import layout
+from server.remedies import (
+    Action,
+    Refusal,
+    Step,
+    When,
+    by_hand,
+    do,
+)
 
 CLIENT_TLS_FLAGS: Final = (
     "listen-client-urls", "cert-file", "key-file", "trusted-ca-file", "client-cert-auth",
@@ -31,16 +39,21 @@ class Offer:
     """None if it listens only on socket files."""
     may_be_weaker: bool = False
 
-    def refusal(self, had: Protection) -> str | None:
+    def refusal(self, had: Protection) -> Refusal | None:
         """Return why data with this past must not be served so; None if it may."""
         if self.protection is None or self.protection >= had or self.may_be_weaker:
             return None
         lack = "without a certificate" if self.protection is Protection.TLS else "without TLS"
-        return (
-            f"this data was served {_HAD[had]}, and this member would serve clients {lack}. Give "
-            "it its https URLs and certificate flags again. In a cluster with tokens put the "
-            f"folder {layout.CERTS} back, or if all copies are lost run trine certs init on the "
-            "data directory. To serve it so on purpose, give --allow-weaker-protection"
+        certs = by_hand(
+            f"put the folder {layout.CERTS} back, or if all copies are lost run `trine certs init` "
+            "on the data directory"
+        )
+        weaker = Step(Action.SET_FLAG, flags=("allow-weaker-protection",))
+        return Refusal(
+            f"this data was served {_HAD[had]}, and this member would serve clients {lack}",
+            do(Step(Action.PUT_FLAGS_BACK, flags=CLIENT_TLS_FLAGS))
+            | do(certs, when=When.CASE, case="the cluster has tokens")
+            | do(weaker, when=When.CHOICE, case="serve it so on purpose"),
         )
 
     def kept(self, had: Protection) -> Protection:

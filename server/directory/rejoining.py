@@ -34,6 +34,12 @@ from server.directory.layout import JOIN, Procedure
 from server.directory.opening import Directory
 from server.directory.records import lock_directory, names_in, read_text, remove, write_text
 from server.directory.refusals import RefusedToStartError
+from server.remedies import (
+    AFTER_DAMAGE,
+    Action,
+    Step,
+    do,
+)
 
 ASIDE: Final = Procedure.REJOIN.aside
 REJOIN: Final = layout.REJOIN
@@ -186,8 +192,8 @@ def come_back(where: Directory) -> Joined | None:
         aside = fields.get(_MOVES_TO)
     except (AttributeError, KeyError, TypeError, ValueError) as fault:
         raise RefusedToStartError(
-            f"{path} is damaged, so the cluster to join is unknown: move the data directory away, "
-            "and start with an empty one"
+            f"{path} is damaged, so the cluster to join is unknown",
+            do(Step(Action.EMPTY_DIRECTORY)),
         ) from fault
     if isinstance(aside, str):
         _finish(where, joined, aside)
@@ -224,8 +230,7 @@ def _read_rejoin(where: Directory) -> Rejoin | None:
         )
     except (AttributeError, KeyError, TypeError, ValueError) as fault:
         raise RefusedToStartError(
-            f"{path} is damaged, so it is unknown which files are this member's: if a quorum of "
-            "the other members runs, move the data directory away, and start with an empty one"
+            f"{path} is damaged, so it is unknown which files are this member's", AFTER_DAMAGE
         ) from fault
 
 

@@ -43,7 +43,8 @@ def settle_at_start(where: Directory, log: Logger) -> None:
     lock = lock_directory(disk, data)
     try:
         if (state := inspect(disk, data)).unfinished is not None:
-            raise RefusedToStartError(f"{data}: {state.remedy(data)}")
+            refusal = state.refusal(data)
+            raise RefusedToStartError(f"{data}: {refusal.problem}", refusal.remedy)
         found = switch.committed(where)
         if found is not None and found.by is Procedure.REJOIN and is_rejoining(where):
             return  # `rejoining.resume` finishes it, and tells the member its cluster.

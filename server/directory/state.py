@@ -14,6 +14,13 @@ from net.disk import Disk
 from server.directory import layout
 from server.directory.layout import Procedure, Role
 from server.directory.records import names_in
+from server.remedies import (
+    Action,
+    Refusal,
+    Step,
+    When,
+    do,
+)
 
 ETCD: Final = "etcd"
 K8S_DQLITE: Final = "k8s-dqlite"
@@ -58,18 +65,22 @@ class State(NamedTuple):
         """Whether it is a member's directory, so that flags for a first start have no effect."""
         return self.condition in (Condition.READY, Condition.SWITCHING)
 
-    def remedy(self, data: str) -> str:
-        """Return what an operator must do about `unfinished`."""
+    def refusal(self, data: str) -> Refusal:
+        """Return why `unfinished` keeps a member from starting, and what an operator must do."""
         if self.unfinished is Procedure.RECOVERY:
-            return f"a recovery of it was interrupted; to finish it run: trine recover {data} --yes"
+            finish = Step(Action.RECOVER, path=data, detail="with `--yes` to finish it")
+            return Refusal("a recovery of it was interrupted", do(finish))
         if self.unfinished is Procedure.MOVE:
-            return (
-                "data is being moved into it, or was until that broke off. Let trine move end, or "
-                "take the move back with: trine move --abort"
+            return Refusal(
+                "data is being moved into it, or was until that broke off",
+                do(Step(Action.WAIT, detail="until `trine move` ends"))
+                | do(Step(Action.ABORT_MOVE), when=When.CHOICE, case="take the move back"),
             )
-        return (
-            "a restore into it has not finished: run the same command again. To start without "
-            f"data instead, delete {data}/{Procedure.RESTORE.stage}"
+        delete = Step(Action.DELETE, path=f"{data}/{Procedure.RESTORE.stage}")
+        return Refusal(
+            "a restore into it has not finished",
+            do(Step(Action.REPEAT))
+            | do(delete, when=When.CHOICE, case="start without data instead"),
         )
 
 

@@ -29,6 +29,14 @@ from server.directory.neighbours import bar_etcd
 from server.directory.opening import Directory
 from server.directory.records import give_to_owner, names_in, read_text, remove, write_text
 from server.directory.refusals import RefusedToStartError
+from server.remedies import (
+    RESTORE_STEPS,
+    START_EMPTY,
+    Action,
+    Step as Advised,
+    When,
+    do,
+)
 
 _LOST_TEXT: Final = """\
 This folder may hold acknowledged writes that the cluster does not have: the member served clients
@@ -120,8 +128,10 @@ def committed(where: Directory) -> Switch | None:
         )
     except (KeyError, TypeError, ValueError, RecursionError) as fault:
         raise RefusedToStartError(
-            f"{path} is damaged or of a later release, so it is unknown which files count: use "
-            "the release that wrote it, or move the directory away and restore into an empty one"
+            f"{path} is damaged or of a later release, so it is unknown which files count",
+            do(Advised(Action.UPGRADE), when=When.CASE, case="a later release has run here")
+            | START_EMPTY
+            | do(Advised(Action.EMPTY_DIRECTORY), *RESTORE_STEPS, when=When.ALL_LOST),
         ) from fault
 
 
@@ -133,7 +143,8 @@ def finish(where: Directory) -> Switch | None:
     if found.is_journal_apart != is_journal_apart(where):
         raise RefusedToStartError(
             f"a {found.by} of {where.data} was interrupted, and had "
-            f"{'--wal-dir' if found.is_journal_apart else 'no --wal-dir'}: give the same setting"
+            f"{'--wal-dir' if found.is_journal_apart else 'no --wal-dir'}",
+            do(Advised(Action.PUT_FLAGS_BACK, flags=("wal-dir",))),
         )
     # A process that was killed may have left the record visible, but not durable.
     disk.sync_directory(where.data)

@@ -43,6 +43,17 @@ from server.directory.records import lock_directory, read_text, remove, write_te
 from server.directory.refusals import RefusedToStartError
 from server.directory.settling import settle
 from server.directory.state import inspect, was_restored_by_etcdutl
+from server.remedies import (
+    RESTORE,
+    Action,
+    Loss,
+    Remedy,
+    Step,
+    When,
+    Who,
+    by_hand,
+    do,
+)
 from server.replacement.account import Account, Charge
 from server.replacement.checks import V2_KEYS, Predecessor, Start, Successor, findings
 
@@ -101,7 +112,8 @@ def take_over_in(where: Directory, log: Logger, now_s: int, config: Config | Non
         if is_forced and inspect(disk, data).has_data and len(source.member_ids) > 1:
             raise RefusedToStartError(
                 f"etcdutl has restored {data}/{ETCD_FOLDER} for {len(source.member_ids)} members, "
-                "and --force-new-cluster would split this one from the others: remove that flag"
+                "and --force-new-cluster would split this one from the others",
+                do(Step(Action.REMOVE_FLAG, flags=("force-new-cluster",))),
             )
         stage = held.enter_context(switch.staging(where, Procedure.TAKEOVER))
         new = None if config is None else Successor(config, Start.UNDER_WAY, _OTHER_FLAGS)
@@ -149,8 +161,8 @@ def _require_left_over(where: Directory) -> None:
     if (known := whole(noted, (1 << 64) - 1)) is None:
         raise RefusedToStartError(
             f"{data}/{layout.TOOK_OVER} is damaged, so it is unknown whether etcd has run here "
-            f"since Trine took over. To go on with Trine's data, move "
-            f"{data}/{ETCD_FOLDER} away"
+            "since Trine took over",
+            _keeping_trines(data),
         )
     with closing(disk.open(f"{data}/{DATABASE}", writable=False)) as file:
         is_same = Reader(file).transaction == known
@@ -160,10 +172,11 @@ def _require_left_over(where: Directory) -> None:
             taken = lineage_notes(source.digest, source.log.cluster_id)[meta.LINEAGE_NOTE]
             is_restored = source.is_just_restored
         if is_restored and stored_in(where.disk, data)[0].notes.get(meta.LINEAGE_NOTE) != taken:
+            serve = Step(Action.DELETE, path=f"{data}/{layout.TOOK_OVER}", loses=Loss.AFTER_BACKUP)
             raise RefusedToStartError(
                 f"{data}/{ETCD_FOLDER} is a restore by etcdutl, and not the one that Trine took "
-                f"over. To serve it, delete {data}/{layout.TOOK_OVER}. To go on with Trine's data, "
-                f"move {data}/{ETCD_FOLDER} away"
+                "over",
+                do(serve, when=When.CHOICE, case="serve it") | _keeping_trines(data),
             )
     if not is_same:
         raise _two_histories(data, f"etcd has run in {data} since Trine took it over")
@@ -182,11 +195,17 @@ def _move_left_over(where: Directory, log: Logger, stamp: str) -> str:
 
 
 def _two_histories(data: str, why: str) -> RefusedToStartError:
+    aside = by_hand("move that folder into an empty directory DIR")
     return RefusedToStartError(
-        f"{why}, so there are two histories. Trine's data is whole: to go on with it, move "
-        f"{data}/{ETCD_FOLDER} away. To go on with etcd's, move that folder into an empty "
-        "directory DIR, and run trine restore DIR"
+        f"{why}, so there are two histories. Trine's data is whole",
+        _keeping_trines(data)
+        | do(aside, Step(Action.RESTORE, path="DIR"), when=When.CHOICE, case="go on with etcd's"),
     )
+
+
+def _keeping_trines(data: str) -> Remedy:
+    away = Step(Action.MOVE_AWAY, path=f"{data}/{ETCD_FOLDER}")
+    return do(away, when=When.CHOICE, case="go on with Trine's data")
 
 
 def _prepare(
@@ -223,7 +242,9 @@ def _prepare(
         return meta.annotate(made, {meta.PROTECTION_NOTE: had.note})
 
     if new is not None and (why := offer_of(new.config).refusal(had)):
-        raise RefusedToStartError(f"{data}/{ETCD_FOLDER} is not taken over: {why}")
+        raise RefusedToStartError(
+            f"{data}/{ETCD_FOLDER} is not taken over: {why.problem}", why.remedy
+        )
     made = write_store(
         source, where.disk, folder, facts,
         has_alarms=True, seen=seen, vfs=where.vfs, drops_history=drops_history,
@@ -252,12 +273,20 @@ def _members(data: str, source: EtcdDirectory, *, is_forced: bool) -> list[Membe
     if len(source.member_ids) > 1 and not source.is_just_restored:
         raise RefusedToStartError(
             f"{data} belongs to an etcd cluster of {len(source.member_ids)} members, of which "
-            "others may have newer data. Save a snapshot of that cluster with trine snapshot "
-            "save, stop it, and run trine restore with that file on each member. If the others "
-            "are lost, start with --force-new-cluster"
+            "others may have newer data",
+            do(
+                Step(Action.BACK_UP, detail="against that cluster"),
+                Step(Action.STOP, Who.ALL),
+                Step(Action.RESTORE, Who.ALL, path="FILE"),
+                Step(Action.START, Who.ALL),
+            )
+            | do(
+                Step(Action.SET_FLAG, flags=("force-new-cluster",), loses=Loss.NOT_THERE),
+                when=When.MAJORITY_LOST,
+            ),
         )
     if members and not any(member.votes for member in members):
-        raise RefusedToStartError(f"{data} is damaged: etcd's only member is a learner")
+        raise RefusedToStartError(f"{data} is damaged: etcd's only member is a learner", RESTORE)
     return members
 
 
@@ -266,7 +295,10 @@ def _check(data: str, old: Predecessor, new: Successor | None, charge: Charge) -
     found = findings(old, new, charge)
     if faults := [each.text for each in found if each.is_fault]:
         why = "; and ".join(faults)
-        raise RefusedToStartError(f"{data} is not taken over, and etcd still starts on it: {why}")
+        remedy = do(Step(Action.CORRECT_SETTING), when=When.CHOICE, case="take it over")
+        raise RefusedToStartError(
+            f"{data} is not taken over, and etcd still starts on it: {why}", remedy
+        )
     return [each.text for each in found]
 
 

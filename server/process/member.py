@@ -29,6 +29,7 @@ from net.transport.sockets import Sockets
 from net.transport.tls import TlsConfigError
 from server.configuration.config import Config
 from server.directory.opening import Directory, Opened, RefusedToStartError
+from server.directory.refusals import after_removal
 from server.directory.settling import settle_at_start
 from server.process.assembly import (
     REMOVED_MS as REMOVED_MS,
@@ -45,8 +46,10 @@ from server.process.member_view import ControlServices
 from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
+from server.process.refusing import log_refusal
 from server.process.reloading import Reloadable, jwt_keys
 from server.process.verifier import Verifier
+from server.remedies import Action, Step, by_hand, do
 
 if TYPE_CHECKING:
     from server.encryption.rotation import Rotation
@@ -87,7 +90,7 @@ async def run_member(config: Config, log: Logger, ground: Platform | None = None
         StoreError,
         OSError,
     ) as refusal:
-        log.fatal("cannot start", reason=str(refusal))
+        log_refusal(log, refusal)
     except Exception as fault:
         # A broken invariant: only a new start recovers from it.
         trace = "".join(traceback.format_exception(fault))
@@ -164,7 +167,7 @@ async def _run(
         reactor.close()
     # After an error write nothing more: the state in memory may be wrong.
     if code == EXIT_OK:
-        code = _close(opened, handle, log)
+        code = _close(config, opened, handle, log)
     restart = None if departures is None else departures.restart
     return restart if restart is not None and code == EXIT_OK else code
 
@@ -197,7 +200,7 @@ def _require_own(config: Config, opened: Opened) -> None:
         raise
 
 
-def _close(opened: Opened, handle: MemberHandle, log: Logger) -> int:
+def _close(config: Config, opened: Opened, handle: MemberHandle, log: Logger) -> int:
     """Write what is left, and close the files; return the exit code."""
     try:
         handle.repair_store()
@@ -206,14 +209,19 @@ def _close(opened: Opened, handle: MemberHandle, log: Logger) -> int:
         _report_io_error(error, log)
         return EXIT_FAILED
     log.report_left_out()
-    log.info("stopped")
+    if handle.is_removed:
+        remedy = after_removal(has_tokens=config.trust is not None)
+        log.warn("stopped", remedy=remedy.text, ways=remedy.to_json())
+    else:
+        log.info("stopped")
     return EXIT_OK
 
 
 def _report_io_error(error: BaseException, log: Logger) -> None:
     log.fatal("I/O error, shutting down; all acknowledged writes had reached the disk: "
               "check the disk, then restart",
-              error=str(error), cause=str(error.__cause__ or ""))  # fmt: skip
+              error=str(error), cause=str(error.__cause__ or ""),
+              ways=do(by_hand("check the disk"), Step(Action.START)).to_json())  # fmt: skip
 
 
 def _rotation(
@@ -241,7 +249,7 @@ def _serve_tokens(
     parts = Parts(
         config=config, cluster_id=opened.identity.cluster_id, node=opened.driver.node,
         tables=services.tables, log=log, wake=reactor.wake, disconnect=reactor.disconnect,
-        end=partial(reactor.stop, REMOVED_MS),
+        end=running.handle.removed,
     )  # fmt: skip
     TrustService(parts, config.trust, nursery).start(services.control)
 

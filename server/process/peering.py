@@ -47,6 +47,11 @@ from server.directory.opening import (
     load_received,
     restored_for,
 )
+from server.remedies import (
+    Action,
+    Step,
+    do,
+)
 
 
 def has_peers(config: Config) -> bool:
@@ -132,8 +137,13 @@ def lone_engine(config: Config) -> Engine:
         known = Membership(bounds.members, (Entry(*each) for each in tail)).members
         if any(each != member for each in known):
             raise RefusedToStartError(
-                f"{config.data_dir} belongs to a cluster of {len(known)} members: start it with "
-                "the same --listen-peer-urls and --initial-advertise-peer-urls as before"
+                f"{config.data_dir} belongs to a cluster of {len(known)} members",
+                do(
+                    Step(
+                        Action.PUT_FLAGS_BACK,
+                        flags=("listen-peer-urls", "initial-advertise-peer-urls"),
+                    )
+                ),
             )
         make = pysyncobj.decisions if config.has_library_decide else None
         return engine_without_peers(member, bounds, journal, make)
@@ -154,8 +164,8 @@ def require_own_directory(config: Config, opened: Opened) -> None:
         if other.name == config.name and urls & set(other.peer_urls):
             raise RefusedToStartError(
                 f"{config.data_dir} is the data directory of the member {own.name}, but name and "
-                f"peer URL are those of the member {other.name}: give each member its own "
-                "directory; they may have been exchanged"
+                f"peer URL are those of the member {other.name}",
+                do(Step(Action.MOUNT), note="The two may have been exchanged."),
             )
 
 

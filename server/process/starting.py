@@ -26,6 +26,7 @@ from server.configuration.settings import Settings
 from server.configuration.storage_directory import adopt
 from server.directory.layout import ORIGIN
 from server.directory.state import Condition, inspect
+from server.process.refusing import log_refusal
 from server.process.stopping import end_at_signals
 from server.process.systemd import ServiceManager
 from server.version import ETCD_VERSION, TRINE_BUILD
@@ -109,7 +110,7 @@ def _prepare(config: Config, log: Logger, manager: ServiceManager) -> bool:
     try:
         prepare_start(config, log, manager.starting)
     except FAULTS as fault:
-        log.fatal("cannot start", reason=reason_of(fault))
+        log_refusal(log, fault, reason_of(fault))
         return False
     return True
 
@@ -124,7 +125,7 @@ def _enrol(config: Config, log: Logger, manager: ServiceManager) -> bool:
     try:
         enrol(config, log, partial(manager.starting, "joining a cluster: asking its members"))
     except (TrustError, JoinError, ListenError, OSError) as fault:
-        log.fatal("cannot start", reason=str(fault))
+        log_refusal(log, fault)
         return False
     return True
 
@@ -145,7 +146,7 @@ def _joined(config: Config, log: Logger, manager: ServiceManager) -> Joined | No
         joined = trio.run(partial(join, config, log, in_thread=ask))
         remember(config.data_dir, joined)
     except (JoinError, OSError) as fault:
-        log.fatal("cannot start", reason=str(fault))
+        log_refusal(log, fault)
         return None
     members = [f"{each.id:x}" for each in joined.members]
     log.info("joined", cluster=f"{joined.cluster_id:x}", member=f"{joined.member_id:x}",

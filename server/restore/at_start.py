@@ -30,6 +30,14 @@ from server.directory.rejoining import Rejoin, rejoin
 from server.directory.settling import settle_at_start
 from server.directory.state import Condition, inspect
 from server.directory.switch import discard, segments_in
+from server.remedies import (
+    Action,
+    Loss,
+    Step,
+    When,
+    Who,
+    do,
+)
 from server.restore.errors import RestoreError
 from server.restore.fetching import Wish
 from server.restore.members import RunningPeer, known_members, require_restored_for, running_peers
@@ -101,13 +109,23 @@ def _serving(peers: Iterable[RunningPeer], setting: RestoreSetting) -> RunningPe
 def _carry_out(plan: Plan, setting: RestoreSetting, log: Logger) -> None:
     staged = plan.staged
     if plan.protection_refusal:
-        raise RestoreError(plan.protection_refusal)
+        raise RestoreError(plan.protection_refusal.problem, plan.protection_refusal.remedy)
     plan.require_others_stopped()
     if any(each.cluster_id == staged.facts.cluster_id for each in plan.fetched.backups):
         raise RestoreError(
             f"--restore={setting.text} has taken effect before: the restored cluster has made "
-            "newer backups. This member joins it once another member answers. If all have lost "
-            "their data, give --restore=latest"
+            "newer backups",
+            do(Step(Action.START, Who.OTHERS), note="This member joins once one of them answers.")
+            | do(
+                Step(
+                    Action.SET_FLAG,
+                    Who.ALL,
+                    flags=("restore",),
+                    value="latest",
+                    loses=Loss.AFTER_BACKUP,
+                ),
+                when=When.ALL_LOST,
+            ),
         )
     aside = plan.carry_out()
     log.warn(
@@ -128,7 +146,8 @@ def _follow(config: Config, where: Directory, old: OldData, peer: RunningPeer) -
     if own is None:
         if has_data:
             raise RestoreError(
-                f"the restored cluster at {peer.url} lacks this member: run trine member add"
+                f"the restored cluster at {peer.url} lacks this member",
+                do(Step(Action.MEMBER_ADD, value=",".join(config.advertise_peer))),
             )
         return  # It starts as any new member does.
     joined = Joined(peer.cluster_id, own.id, peer.members)

@@ -8,10 +8,13 @@ from net.store.errors import StoreError
 from server.destinations.errors import BackupError
 from server.directory.disaster_recovery import RebuildError
 from server.directory.refusals import RefusedToStartError
+from server.remedies import (
+    RemediedError,
+)
 from server.trust.errors import TrustError
 
 
-class RestoreError(Exception):
+class RestoreError(RemediedError):
     """A restore is refused; the text says why and what to do."""
 
 

@@ -21,6 +21,14 @@ from server.directory import layout
 from server.directory.disaster_recovery import replayed
 from server.directory.opening import Directory
 from server.directory.records import lock_directory
+from server.remedies import (
+    CORRECT_SETTING,
+    Action,
+    Step,
+    When,
+    by_hand,
+    do,
+)
 from server.restore.errors import RestoreError
 from server.restore.old_data import OldData
 from server.restore.sources import (
@@ -78,8 +86,8 @@ def fetch(wish: Wish, where: Directory, old: OldData, scratch: str, report: Repo
     if is_stored and (wish.source == LATEST or not os.path.exists(wish.source)):
         if location is None:
             raise RestoreError(
-                "the settings name no backups: give a file, --backup-dir, or the member's "
-                "--config-file"
+                "the settings name no backups",
+                do(by_hand("give a file, `--backup-dir`, or the member's `--config-file`")),
             )
         storage = open_storage(location)
         return _with_listing(_stored(wish, storage, where, old, scratch, report), storage)
@@ -97,8 +105,8 @@ def require_room(where: Directory, size_bytes: int) -> None:
     if free < needed:
         raise RestoreError(
             f"the restore needs {size_text(needed)} in {where.data} beside the old data, and "
-            f"{size_text(free)} are free: free some space, or move the folders of old data "
-            "elsewhere"
+            f"{size_text(free)} are free",
+            do(Step(Action.FREE_SPACE, detail=", or move the folders of old data elsewhere")),
         )
 
 
@@ -110,9 +118,13 @@ def _with_listing(found: Fetched, storage: Storage) -> Fetched:
 
 def _local(path: str, where: Directory, scratch: str) -> Fetched:
     if not os.path.exists(path):
-        raise RestoreError(f"{path} is neither a file nor a name from trine backup list")
+        raise RestoreError(
+            f"{path} is neither a file nor a name from trine backup list", CORRECT_SETTING
+        )
     if os.path.samefile(path, where.data):
-        raise RestoreError(f"{path} is the data directory itself: use trine recover")
+        raise RestoreError(
+            f"{path} is the data directory itself", do(Step(Action.RECOVER, path=path))
+        )
     if owner_of(path) == TRINE:
         return Fetched(_replayed(path, where, scratch), path, _written_ms(path))
     require_room(where, os.path.getsize(path))
@@ -175,8 +187,13 @@ def _chosen(
         how = backup.name if stretch is None else f"--revision {reached}"
         raise RestoreError(
             f"the archive has changes up to revision {end}, but no backup here leads beyond "
-            f"{reached}. If other members have directories of their own, copy their files into "
-            f"this one. Else run trine restore {how}"
+            f"{reached}",
+            do(
+                by_hand("copy their files into this one"),
+                when=When.CASE,
+                case="other members have directories of their own",
+            )
+            | do(Step(Action.RESTORE, detail=f"with `{how}`"), when=When.OTHERWISE),
         )
     if stretch is None:
         return backup
@@ -193,6 +210,13 @@ def _require_last_backup(storage: Storage, old: OldData) -> None:
         taker = next((e.name for e in old.members if f"{e.id:x}" == row.member), row.member)
         raise RestoreError(
             f"the newest backup, {row.name}, is not here. The member {taker} wrote it to "
-            f"{row.location}: copy that directory to each member. If it is lost, give a name or a "
-            "--revision from trine backup list"
+            f"{row.location}",
+            do(by_hand("copy that directory to each member"))
+            | do(
+                Step(
+                    Action.RESTORE, detail="with a name or a `--revision` from `trine backup list`"
+                ),
+                when=When.CASE,
+                case="it is lost",
+            ),
         )

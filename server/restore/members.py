@@ -25,12 +25,30 @@ from server.configuration.settings import flag_of
 from server.directory.identity import member_id
 from server.directory.restoring import Founders
 from server.http.control import RESTORE_HEADER
+from server.remedies import (
+    CORRECT_SETTING,
+    Action,
+    Step,
+    When,
+    Who,
+    by_hand,
+    do,
+)
 from server.restore.errors import RestoreError
 from server.restore.old_data import OldData
 
 _ASK_S_MAX: Final = 3.0
 _NO_ADDRESS: Final = (flag_of("initial-advertise-peer-urls").default,)
+_ITS_SETTINGS: Final = "its `--config-file`, its `--manifest`, or the flags of its `trine serve`"
 _GIVE_MEMBERS: Final = "give --members NAME=PEER-URL,... with all members of the restored cluster"
+_ONE_LIST: Final = do(
+    by_hand(f"on every member, also one that is restored already, {_GIVE_MEMBERS}")
+) | do(
+    Step(Action.SET_FLAG, Who.ALL, flags=("initial-cluster",), detail="to the same list"),
+    Step(Action.SET_FLAG, Who.ALL, flags=("initial-cluster-state",), value="new"),
+    when=When.CASE,
+    case="they restore with `--restore`",
+)
 
 
 class RunningPeer(NamedTuple):
@@ -57,7 +75,9 @@ def founders_of(
     if given:
         found = _as_founders(config, given, own) or _by_name(config, given, own)
         if found is None:
-            raise RestoreError(f"--members lacks this member, {own.name} at {own.peer_urls[0]}")
+            raise RestoreError(
+                f"--members lacks this member, {own.name} at {own.peer_urls[0]}", CORRECT_SETTING
+            )
         return found, "--members"
     listed = [Member(0, each.name, each.peer_urls) for each in config.initial_cluster]
     # It was away while the cluster grew, or has begun a cluster of its own on a new disk.
@@ -76,18 +96,22 @@ def founders_of(
     if config.initial_cluster_existing and _urls(listed) & _urls(in_backup):
         raise RestoreError(
             "the backup is older than a member that the flags list, so the members would not find "
-            f"the same list. On every member, also one that is restored already, {_GIVE_MEMBERS}. "
-            "With --restore give all the same --initial-cluster, and --initial-cluster-state=new"
+            "the same list",
+            _ONE_LIST,
         )
     if len(listed) > 1 and (found := _as_founders(config, listed, own)):
         return found, "--initial-cluster"
     if max(len(old.members), len(trusted), len(listed)) > 1 or config.initial_cluster_existing:
-        raise RestoreError(f"no list of members has {own.peer_urls[0]}: {_GIVE_MEMBERS}")
+        raise RestoreError(f"no list of members has {own.peer_urls[0]}", do(by_hand(_GIVE_MEMBERS)))
     if len(in_backup) > 1 and own.peer_urls == _NO_ADDRESS and not has_all_settings:
         raise RestoreError(
-            f"the backup is of {len(in_backup)} members, and nothing tells which of them this is: "
-            "give its --config-file, its --manifest, or the flags of its trine serve. For a "
-            f"cluster of this member alone, give --members {own.name}={own.peer_urls[0]}"
+            f"the backup is of {len(in_backup)} members, and nothing tells which of them this is",
+            do(by_hand(f"give {_ITS_SETTINGS}"))
+            | do(
+                by_hand(f"give `--members {own.name}={own.peer_urls[0]}`"),
+                when=When.CHOICE,
+                case="get a cluster of this member alone",
+            ),
         )
     alone = _founder(config, own._replace(role=MemberRole.VOTER))
     return Founders(alone, [alone]), "the settings"
@@ -99,8 +123,8 @@ def require_restored_for(config: Config, old: OldData) -> None:
     if is_anonymous and len(config.initial_cluster) > 1 and config.advertise_peer != _NO_ADDRESS:
         raise RestoreError(
             f"{config.data_dir} was restored without this member's settings, as a cluster of one, "
-            f"but --initial-cluster lists {len(config.initial_cluster)} members: run trine restore "
-            "again with its --config-file, its --manifest, or the flags of its trine serve"
+            f"but --initial-cluster lists {len(config.initial_cluster)} members",
+            do(Step(Action.RESTORE, detail=f"again with {_ITS_SETTINGS}")),
         )
 
 
@@ -155,7 +179,7 @@ def _as_founders(config: Config, members: Sequence[Member], own: Member) -> Foun
     founders = sorted(_founder(config, each) for each in members if each.is_started)
     found = [each for each in founders if {*each.peer_urls} & {*own.peer_urls}]
     if len(found) > 1 or len({each.id for each in founders}) < len(founders):
-        raise RestoreError(f"two members have the same peer URL: {_GIVE_MEMBERS}")
+        raise RestoreError("two members have the same peer URL", do(by_hand(_GIVE_MEMBERS)))
     return Founders(found[0], founders) if found else None
 
 

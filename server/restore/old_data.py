@@ -19,6 +19,11 @@ from server.directory.disaster_recovery import stored_in
 from server.directory.opening import Directory
 from server.directory.origin import origin_in
 from server.directory.switch import segments_in
+from server.remedies import (
+    Action,
+    Step,
+    do,
+)
 from server.restore.errors import RestoreError
 
 
@@ -54,8 +59,8 @@ def old_data(where: Directory) -> OldData:
     except (KeyMissing, StoreError, ValueError) as fault:
         if isinstance(fault, KeyMissing) and keyring_of(where.disk) is None:
             raise RestoreError(
-                f"{where.data} is encrypted, and the restored data would not be: give the member's "
-                "--config-file, --encryption-key-file or --encryption-key-command"
+                f"{where.data} is encrypted, and the restored data would not be",
+                do(Step(Action.SUPPLY_KEY, detail=", or its `--config-file`")),
             ) from fault
         return OldData(fault=str(fault))
     if not members and isinstance(founders := facts.notes.get(meta.FOUNDERS_NOTE), bytes):

@@ -29,6 +29,15 @@ from server.directory.protection import offer_of
 from server.directory.records import give_to_owner, lock_directory, remove, write_text
 from server.directory.restoring import Founders, Staged, stage_restore
 from server.directory.settling import settle
+from server.remedies import (
+    Action,
+    Refusal,
+    Step,
+    When,
+    Who,
+    by_hand,
+    do,
+)
 from server.replacement.checks import lack_of_room
 from server.restore.cautions import left_behind
 from server.restore.errors import RestoreError
@@ -49,7 +58,7 @@ class Plan:
     members_from: str
     peers: Sequence[RunningPeer]
     """The other members that run."""
-    protection_refusal: str | None
+    protection_refusal: Refusal | None
     """Why a member with these settings would not start on the data."""
 
     def require_others_stopped(self) -> None:
@@ -58,17 +67,32 @@ class Plan:
         for peer in self.peers:
             if not peer.cluster_id:
                 raise RestoreError(
-                    f"the member at {peer.url} runs: stop all members. If it is restored already, "
-                    "give this member's --config-file or flags, with its certificates"
+                    f"the member at {peer.url} runs",
+                    do(Step(Action.STOP, Who.ALL))
+                    | do(
+                        by_hand(
+                            "give this member's `--config-file` or flags, with its certificates"
+                        ),
+                        when=When.CASE,
+                        case="it is restored already",
+                    ),
                 )
             # An earlier restore of the same data has the same id, but knows another directory here.
             is_earlier = any(each.id == facts.member_id and each.is_named for each in peer.members)
             if peer.cluster_id != facts.cluster_id or is_earlier:
                 raise RestoreError(
-                    f"the member at {peer.url} runs with other data. Stop all members, and restore "
-                    "the same on each. If the others are restored already and serve, this one "
-                    f"needs no restore: run trine rejoin {self.where.data} if it has data, and "
-                    "start it"
+                    f"the member at {peer.url} runs with other data",
+                    do(
+                        Step(Action.STOP, Who.ALL),
+                        Step(Action.RESTORE, Who.ALL, detail=", with the same source"),
+                    )
+                    | do(
+                        Step(Action.REJOIN, path=self.where.data, detail="if it has data"),
+                        Step(Action.START),
+                        when=When.CASE,
+                        case="the others are restored already and serve",
+                        note="It needs no restore.",
+                    ),
                 )
 
     def carry_out(self) -> str:
@@ -99,7 +123,8 @@ def locked(config: Config) -> Generator[Directory]:
                 held.callback(hold(etcds, alone=False).release)
         except DiskLocked as fault:
             raise RestoreError(
-                f"a member is running on {where.data} ({fault.strerror}): stop all members first"
+                f"a member is running on {where.data} ({fault.strerror})",
+                do(Step(Action.STOP, Who.ALL, detail="first")),
             ) from fault
         settle(where)
         try:
@@ -147,7 +172,9 @@ def planned(
         require_room(where, 0)
         if lack := lack_of_room(staged.charge, config.quota_bytes):
             if lack.is_fault:
-                raise RestoreError(lack.text)
+                raise RestoreError(
+                    lack.text, do(Step(Action.CORRECT_SETTING), when=When.CHOICE, case="restore it")
+                )
             report.caution(f"{lack.text}.")
         report.progress("asking the other members")
         yield Plan(

@@ -20,6 +20,10 @@ from server.configuration.config import Config
 from server.configuration.documents import Fields
 from server.configuration.preflight import is_begun
 from server.directory import layout
+from server.remedies import (
+    by_hand,
+    do,
+)
 from server.trust.authority import Authority, PrivateKey, public_text, read_private, sign
 from server.trust.errors import TrustError
 from server.trust.join_token import JoinToken, claim_of
@@ -68,7 +72,7 @@ def _shared_files(files: MemberFiles) -> TrustCopy:
         files.authority()
         return files.copy()
     except (TrustError, FileNotFoundError) as error:
-        raise TrustError(f"{error}: copy that file from another member") from error
+        raise TrustError(str(error), do(by_hand("copy that file from another member"))) from error
 
 
 def _try_listeners(config: Config) -> None:
@@ -113,15 +117,16 @@ def _admission(
                 ):
                     raise TrustError(str(fault)) from fault
                 faults.append(fault)
-        anew = f"get a new token on a member: trine token create {token.name}"
+        anew = do(by_hand(f"get a new token on a member: `trine token create {token.name}`"))
         reason = " ".join(dict.fromkeys(map(str, faults)))
         if all(isinstance(each, WrongKeyError) for each in faults):
             raise TrustError(
                 f"{reason} Another cluster than the token's answers there, and was not sent the "
-                f"token; {anew}"
+                "token",
+                anew,
             )
         if time.time() >= token.expires_s:
-            raise TrustError(f"the token expired before a member took it ({reason}); {anew}")
+            raise TrustError(f"the token expired before a member took it ({reason})", anew)
         if reason not in told:
             told.add(reason)
             log.warn("cannot join yet; retrying", reason=reason)

@@ -22,6 +22,14 @@ from server.configuration.preflight import preflight
 from server.configuration.settings import Settings
 from server.configuration.storage_directory import is_of_dqlites_form
 from server.configuration.urls import is_everywhere
+from server.remedies import (
+    Action,
+    Step,
+    When,
+    by_hand,
+    do,
+    mounting,
+)
 from server.trust.authority import fingerprint
 from server.trust.errors import TrustError
 from server.trust.join_token import JoinToken, read_token
@@ -33,6 +41,7 @@ _OF_OTHER_WAYS: Final = (
     "initial-cluster", "initial-cluster-state", "peer-cert-file", "peer-key-file",
     "peer-trusted-ca-file", "peer-client-cert-file", "peer-client-key-file", "peer-auto-tls",
 )  # fmt: skip
+_TO_JOIN = do(Step(Action.EMPTY_DIRECTORY), when=When.CHOICE, case="join")
 
 
 def configure_with_tokens(settings: Settings) -> Config:
@@ -40,7 +49,7 @@ def configure_with_tokens(settings: Settings) -> Config:
     try:
         return _configured(settings)
     except TrustError as error:
-        raise ConfigError([f"{error}."]) from error
+        raise ConfigError([f"{error}."], error.remedy) from error
     except OSError as error:
         raise ConfigError([f"{error.filename}: {error.strerror}."]) from error
 
@@ -103,19 +112,27 @@ def _token(text: str, data_dir: str, files: MemberFiles) -> JoinToken | None:
     if files.is_complete:
         if _is_of_another_cluster(text, files):
             raise TrustError(
-                f"--join: {data_dir} belongs to another cluster than the token: drop --join to "
-                "stay there, or give an empty data directory to join"
+                f"--join: {data_dir} belongs to another cluster than the token",
+                do(Step(Action.REMOVE_FLAG, flags=("join",)), when=When.CHOICE, case="stay there")
+                | _TO_JOIN,
             )
         return None
     if owner_of(data_dir) is not None or is_of_dqlites_form(data_dir):
         raise TrustError(
-            f"{data_dir} has data, but not {files.path('member.json')}: to join a cluster give an "
-            "empty data directory; after a restore copy the folder trine-certs into it"
+            f"{data_dir} has data, but not {files.path('member.json')}",
+            do(
+                by_hand("copy the folder trine-certs into it"),
+                when=When.CASE,
+                case="it was restored",
+            )
+            | _TO_JOIN,
         )
     if not text:
         raise TrustError(
-            f"{data_dir} has not joined its cluster yet: start with --join and the token, or "
-            "begin a new cluster with trine certs init"
+            f"{data_dir} has not joined its cluster yet",
+            mounting()
+            | do(Step(Action.SET_FLAG, flags=("join",), detail="to the token"))
+            | do(by_hand("run `trine certs init`"), when=When.CHOICE, case="begin a new cluster"),
         )
     try:
         return read_token(text)
@@ -190,4 +207,6 @@ def _towards(token: JoinToken) -> tuple[str, int]:
                 return str(sock.getsockname()[0]), PEER_PORT
         except OSError as error:
             faults.append(f"{url}: {error.strerror}")
-    raise TrustError(f"--join: no route to the cluster ({'; '.join(faults)}): check the network")
+    raise TrustError(
+        f"--join: no route to the cluster ({'; '.join(faults)})", do(Step(Action.MEND_NETWORK))
+    )

@@ -58,7 +58,7 @@ def test_a_lone_member_grows_with_certificates_of_its_own(tmp_path: Path) -> Non
         # The cluster does not know the member: it says so at once, and leaves no files.
         two.start(wait=False)
         assert two.wait_ended() == 1
-        assert "add it first: etcdctl member add m2" in two.log_text()
+        assert "add m2 with trine member add m2" in two.log_text()
         assert not (tmp_path / "m2").exists()
         add = ("member", "add", "m2", f"--peer-urls={second}", f"--endpoints={one.endpoint}")
         until(lambda: 'ETCD_INITIAL_CLUSTER_STATE="existing"' in command(*add).out, "not added")

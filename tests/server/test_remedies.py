@@ -1,10 +1,17 @@
 """A remedy's text is made from its data, and its JSON gives the data back."""
 
+import ast
 import json
+import re
 
 import pytest
 
+from net.journal import JournalDamaged
+from net.observe.telemetry import Logger, Sink
+from server.directory.layout import Procedure
+from server.process.refusing import log_refusal
 from server.remedies import (
+    AFTER_DAMAGE,
     RECOVER,
     RESTORE,
     Action,
@@ -17,7 +24,12 @@ from server.remedies import (
     do,
     from_json,
 )
+from tests.support.command import trine
+from tests.support.sources import CHECKOUT
 
+REFUSALS = {
+    "RefusedToStartError", "DamagedDirectoryError", "JoinError", "NoAnswerError", "RestoreError",
+}  # fmt: skip
 B, C = Named("b2", "b"), Named("c3", "c")
 
 
@@ -63,3 +75,70 @@ def test_a_command_quotes_paths_and_never_has_a_name_that_a_member_reported():
     assert do(Step(Action.REJOIN, path="/a b")).text.startswith("Run `trine rejoin '/a b'`.")
     assert Step(Action.MEMBER_ADD, (Named("b2", "$(reboot)"),)).command[3] == "NAME"
     assert Step(Action.MEMBER_REMOVE, (B,)).command == ("trine", "member", "remove", "b2")
+
+
+def calls_in_server():
+    for path in sorted((CHECKOUT / "server").rglob("*.py")):
+        for node in ast.walk(ast.parse(path.read_text())):
+            if isinstance(node, ast.Call):
+                yield str(path.relative_to(CHECKOUT)), node
+
+
+def lacks_remedy(path: str, call: ast.Call) -> bool:
+    name = ast.unparse(call.func)
+    if name == "Finding":
+        return path.startswith(("server/doctor/", "server/cli/doctor")) and "findings" not in path
+    if name.endswith(".fatal") and ast.unparse(call.args[0]) == "'cannot start'":
+        return "ways" not in {each.arg for each in call.keywords}
+    has_two = len(call.args) == 2 or any(isinstance(each, ast.Starred) for each in call.args)
+    # The client's failover has an error of the same name, and `trine restore` is no start.
+    return (
+        name in REFUSALS and not has_two and not path.startswith(("server/client/", "server/cli/"))
+    )
+
+
+def test_no_finding_and_no_refusal_lacks_a_remedy():
+    found = [
+        f"{path}:{call.lineno}" for path, call in calls_in_server() if lacks_remedy(path, call)
+    ]
+    assert found == []
+
+
+@pytest.mark.parametrize(
+    "source",
+    ["Finding('note', 'a', 'b', 'c')", "RefusedToStartError('no')", "log.fatal('cannot start')"],
+)
+def test_one_without_a_remedy_would_be_noticed(source):
+    assert lacks_remedy("server/doctor/diagnosis.py", ast.parse(source).body[0].value)
+
+
+def test_advice_for_a_person_hides_no_step_that_changes_data_or_members():
+    hidden = re.compile(r"trine (rejoin|recover|restore|member|acknowledge|compact)|alarm disarm")
+    words = [
+        ast.unparse(each)
+        for _, call in calls_in_server()
+        for each in (
+            *(call.args if ast.unparse(call.func) == "by_hand" else ()),
+            *(one.value for one in call.keywords if one.arg in ("detail", "note", "case")),
+        )
+    ]
+    assert len(words) > 50
+    assert list(filter(hidden.search, words)) == []
+
+
+def last_remedy(*flags: str) -> tuple[int, list[Step]]:
+    urls = ("--listen-client-urls", "--advertise-client-urls")
+    told = trine("serve", *(f"{each}=http://127.0.0.1:0" for each in urls), *flags)
+    return told.code, list(from_json(json.loads(told.err.splitlines()[-1])["ways"]).ways[0].steps)
+
+
+def test_the_last_line_of_a_refused_start_has_the_remedy(tmp_path):
+    (tmp_path / Procedure.RESTORE.stage).mkdir()
+    assert last_remedy(f"--data-dir={tmp_path}") == (2, [Step(Action.REPEAT)])
+
+
+def test_an_error_of_a_lower_layer_gets_the_remedy_of_its_kind():
+    lines = []
+    log_refusal(Logger(Sink(lines.append, int)), JournalDamaged("journal/1", 7, "a wrong checksum"))
+    told = json.loads(lines[0])
+    assert (from_json(told["ways"]), told["remedy"]) == (AFTER_DAMAGE, AFTER_DAMAGE.text)

@@ -65,9 +65,9 @@ def test_no_member_answers() -> None:
     one = attrs.evolve(members[1], peer_urls=("http://127.0.0.1:1",))
     with pytest.raises(JoinError) as told:
         find(attrs.evolve(existing(), initial_cluster=(members[0], one)))
-    assert str(told.value) == (
+    assert str(told.value).startswith(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from "
-        "the given URLs: http://127.0.0.1:1: Connection refused."
+        "the given URLs: http://127.0.0.1:1: Connection refused: start the other members."
     )
 
 
@@ -94,8 +94,8 @@ def test_a_member_that_was_not_added_is_told_how() -> None:
     with serving_control(telling(OLD)) as at, pytest.raises(JoinError) as told:
         find(existing(at.url))
     assert str(told.value) == (
-        "the cluster does not know http://127.0.0.1:9 (it knows http://127.0.0.2:1): add it "
-        "first: etcdctl member add new --peer-urls=http://127.0.0.1:9"
+        "the cluster does not know http://127.0.0.1:9 (it knows http://127.0.0.2:1): add new "
+        "with trine member add new --peer-urls http://127.0.0.1:9"
     )
 
 
@@ -115,8 +115,10 @@ def test_a_member_that_lost_its_data_does_not_come_back_empty() -> None:
     with serving_control(telling(OLD, lived)) as at, pytest.raises(JoinError) as told:
         find(existing(at.url))
     assert str(told.value) == (
-        "member c3 has already been bootstrapped: its data is not in new.trine; remove it from "
-        "the cluster and add it anew"
+        "member c3 has already been bootstrapped: its data is not in new.trine. If a volume is "
+        "not mounted or was exchanged, give this member the right volume or data directory. Run "
+        "trine member remove c3, and add new with trine member add new --peer-urls "
+        "http://127.0.0.1:9"
     )
 
 

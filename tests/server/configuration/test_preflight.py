@@ -107,7 +107,8 @@ def test_files_that_cannot_be_read_are_all_told(tmp_path: Path) -> None:
         "--trusted-ca-file=/no/a", "--client-crl-file=/no/r",
     )  # fmt: skip
     assert sentences(config) == tuple(
-        f"--{flag}={path}: cannot read it: No such file or directory."
+        f"--{flag}={path}: cannot read it: No such file or directory: put a valid certificate in "
+        "place."
         for flag, path in (
             ("cert-file", "/no/c"),
             ("key-file", "/no/k"),
@@ -141,18 +142,18 @@ def test_another_programs_files_do_not_cost_a_member_its_directory(tmp_path: Pat
     (tmp_path / "d/format").write_text("trine data directory, format 1\n")
     (tmp_path / "d/metadata1").touch()
     (sentence,) = sentences(in_directory(tmp_path))
-    assert "Trine's data is whole. To go on with it, move metadata1 away" in sentence
+    assert f"Trine's data is whole. To go on with it, move {tmp_path}/d/metadata1 away" in sentence
 
 
 @pytest.mark.parametrize(
     ("trace", "where", "advice"),
     [
         ("e/member/snap/db", "e/member", "etcd is DIR/e, and a member would start without data "
-         "here: use that one."),
+         "here: set --data-dir=DIR/e."),
         ("d/k3s/db/state.db", "d", "kine is DIR/d/k3s/db, and a member would start without data "
          "here: take its data to another directory with trine snapshot restore or trine move."),
         ("d/a.trine/format", "d", "Trine is DIR/d/a.trine, and a member would start without data "
-         "here: use that one."),
+         "here: set --data-dir=DIR/d/a.trine."),
     ],
 )  # fmt: skip
 def test_a_path_beside_the_data_does_not_begin_an_empty_member(
@@ -179,7 +180,8 @@ def test_a_link_to_a_disk_that_is_not_mounted_is_named(tmp_path: Path) -> None:
     config = attrs.evolve(in_directory(tmp_path), journal_dir=str(tmp_path / "j"))
     assert sentences(config) == (
         f"--data-dir={tmp_path}/d: {tmp_path}/d is a link to /mnt/nowhere, which does not "
-        "exist: is a disk not mounted?",
+        "exist. If a volume is not mounted or was exchanged, give this member the right volume or "
+        "data directory. Or correct the setting.",
     )
 
 

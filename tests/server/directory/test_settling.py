@@ -53,7 +53,7 @@ def test_a_switch_is_not_finished_without_its_journal_or_from_a_damaged_record()
         b'{"version": 1, "by": "restore", "aside": "before-restore-T", "is_journal_apart": true, '
         b'"may_lose_writes": false, "step": "moves-old"}'
     )
-    with pytest.raises(RefusedToStartError, match="had --wal-dir: give the same"):
+    with pytest.raises(RefusedToStartError, match="had --wal-dir: give --wal-dir as before"):
         settled({**OLD, "switch": record})
     with pytest.raises(RefusedToStartError, match="unknown which files count"):
         settled({**OLD, "switch": record[:40]}, "/wal")

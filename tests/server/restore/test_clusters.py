@@ -252,7 +252,7 @@ def test_a_forgotten_force_new_cluster_splits_no_restore(stopped, backup, etcdut
     stop(first)
     for member in stopped.members:
         exchange_etcds_folder(etcdutl, member, backup)
-    assert "remove that flag" in refusal(first, "--force-new-cluster")
+    assert "remove --force-new-cluster" in refusal(first, "--force-new-cluster")
     start(stopped.members)
     wait_keys(stopped, first, "kept")
 

@@ -84,7 +84,7 @@ def test_a_running_member_and_a_disk_without_room_are_refused(data, monkeypatch)
     with closing(opened(data)):
         assert "stop all members first" in trine("restore", "1.db", "--data-dir=b", "--yes").err
     monkeypatch.setattr(RealDisk, "free_bytes", lambda *_: 1 << 20)
-    assert "are free: free some space" in trine("restore", "1.db", "--data-dir=b", "--yes").err
+    assert "are free: free disk space" in trine("restore", "1.db", "--data-dir=b", "--yes").err
 
 
 @pytest.mark.full

@@ -77,7 +77,7 @@ def test_a_token_comes_by_flag_environment_or_file_and_is_not_logged():
     ("flag", "told"),
     [
         pytest.param(f"--join={TOKEN.text()[:-1]}", "cut short", id="cut"),
-        ("--join=", "start with --join and the token"),
+        ("--join=", "Set --join to the token"),
         ("--name=c", "this member is b"),
         ("--peer-cert-file=x", "sets this itself"),
         ("--listen-peer-urls=unix://peer.sock", "write https://"),
