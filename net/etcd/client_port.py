@@ -1,7 +1,8 @@
 """The client port: the connections of clients, the encoding of their answers, and backpressure.
 
 If a client does not read, its watch and range streams pause at `STREAM_BYTES_HIGH` or
-`CONNECTION_BYTES_HIGH`. Answers to unary requests wait in the connection, so
+`CONNECTION_BYTES_HIGH`. A stream whose own messages have left does not wait for the queues of
+others, such as long lists. Answers to unary requests wait in the connection, so
 `--max-concurrent-streams` limits them, and `net.etcd.unread` ends those that hold too much memory.
 `net.http2` closes a connection that has not acknowledged SETTINGS after 10 s, and one that is
 silent for `--grpc-keepalive-interval` (2 h) and does not answer a ping.
@@ -9,7 +10,7 @@ silent for `--grpc-keepalive-interval` (2 h) and does not answer a ping.
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Protocol
+from typing import Protocol, cast
 
 from attrs import evolve
 
@@ -29,6 +30,7 @@ from net.faultpoint import faultpoint
 from net.http2.connection import Connection
 from net.http2.limits import Http2Settings
 from net.http2.pages import PageSource
+from net.http2.stream import Stream
 from net.observe.slow_requests import SlowLog
 from net.transport.application import Codec
 from net.transport.boundary import FAILED
@@ -262,18 +264,29 @@ class ClientPort:
             self._services.inputs.append(RoomChanged(_stream_of(call), False))
 
     def _pause_if_unread(self, call: Call) -> None:
-        full = call.connection.pending_bytes > CONNECTION_BYTES_HIGH
-        if (full or call.stream.queued_bytes > STREAM_BYTES_HIGH) and not call.over:
+        if _is_unread(call, STREAM_BYTES_HIGH, CONNECTION_BYTES_HIGH) and not call.over:
             self.paused[call] = None
             if isinstance(call, WatchCall):
                 call.watch_stream.blocked = True
             self._services.inputs.append(RoomChanged(_stream_of(call), True))
 
 
+def _is_unread(call: Call, stream_bytes_max: int, connection_bytes_max: int) -> bool:
+    """Whether a stream's queue is above its limit, or what counts against it on its connection."""
+    connection, stream = call.connection, call.stream
+    if stream.queued_bytes > stream_bytes_max:
+        return True
+    if connection.pending_bytes <= connection_bytes_max:
+        return False
+    if not isinstance(connection, Connection):
+        return True
+    own = cast("Stream[Method]", stream)
+    return cast("ClientConnection", connection).backlog_of(own) > connection_bytes_max
+
+
 def _has_room(call: Call) -> bool:
     """Whether a paused stream may go on."""
-    full = call.connection.pending_bytes > CONNECTION_BYTES_HIGH // 2
-    return call.over or not (full or call.stream.queued_bytes > STREAM_BYTES_HIGH // 2)
+    return call.over or not _is_unread(call, STREAM_BYTES_HIGH // 2, CONNECTION_BYTES_HIGH // 2)
 
 
 def _stream_of(call: Call) -> object:

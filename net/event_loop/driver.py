@@ -542,7 +542,7 @@ class Driver:
     def _apply_some(self, now_ms: int) -> None:
         """Apply committed entries, as many as this turn's slice has room for."""
         node = self.node
-        for entry, commands in self._apply_queue.slice(self.proposals):
+        for entry, commands in self._apply_queue.slice(self.proposals, node.state):
             self._background.scrub_pace.quiet_at_ms = now_ms + QUIET_MS
             began_us = self._clock_us()
             effects = node.step(new(Committed, (entry.index, entry.term, commands)))

@@ -37,7 +37,7 @@ class Pace:
     """How much a turn applies, when it is written to the store, and when the WAL is emptied."""
 
     apply_commands: int = 256
-    """A turn applies no further pack once it has applied this many commands."""
+    """A turn applies no further pack once it has done the work of this many puts."""
     apply_bytes: int = 1 << 20
     """The same limit, in bytes of commands."""
     flush_rows: int = 256

@@ -139,6 +139,7 @@ class Connection(Generic[M]):
         self.send_parts = out.send_parts
         self.finish = out.finish
         self.fail = out.fail
+        self.backlog_of = out.backlog_of
         self._endings = Endings[M](self, handler, out, self._budgets)
         self._inbound = Inbound[M](self, handler, self._endings, settings.message_bytes_max)
         self._requests = RequestReader[M](

@@ -16,6 +16,9 @@ STREAMS_UNLIMITED: Final = 2**32 - 1
 FRAME_BYTES_MAX: Final = 16_384
 """Largest frame payload in both directions: every peer accepts it, and streams share fairly."""
 
+PASSING_WEIGHT: Final = 16
+"""Messages that pass long answers may take a sixteenth of the limit of a connection's output."""
+
 WINDOW_MAX: Final = 2**31 - 1
 """Largest flow-control window (RFC 9113 section 6.9.1)."""
 

@@ -22,6 +22,7 @@ from net.http2.limits import (
     FRAME_BYTES_MAX,
     LAZY_SHARE,
     LINGERING_STREAMS_MAX,
+    PASSING_WEIGHT,
     WINDOW_MAX,
 )
 from net.http2.status import OK_TRAILERS, RESPONSE_HEADERS, trailers, trailers_only
@@ -70,7 +71,7 @@ class Outbound(Generic[M]):
     __slots__ = (
         "_control", "_framed", "_initial_window", "_released", "_ring", "_wake", "_window",
         "bytes_out", "control_bytes", "has_sent", "lingering", "messages_out", "pending_bytes",
-        "streams",
+        "queued_bytes", "streams",
     )  # fmt: skip
 
     def __init__(self, wake: Callable[[], None], released: Callable[[Stream[M]], None]) -> None:
@@ -79,6 +80,8 @@ class Outbound(Generic[M]):
         self.lingering: dict[int, None] = {}
         """Streams that ended on the server's side only, oldest first."""
         self.pending_bytes = 0
+        self.queued_bytes = 0
+        """The part of `pending_bytes` that waits in the queues of streams."""
         self.messages_out = 0
         self.bytes_out = 0
         self.has_sent = False
@@ -184,6 +187,7 @@ class Outbound(Generic[M]):
             queue.extend(part for part in parts if part)
         stream.sending = QUEUED
         stream.queued_bytes += size + _PREFIX_BYTES
+        self.queued_bytes += size + _PREFIX_BYTES
         self.pending_bytes += size + _PREFIX_BYTES
         self.messages_out += 1
         self._join_ring(stream)
@@ -275,6 +279,7 @@ class Outbound(Generic[M]):
         stream.queue.append(piece)
         stream.sending = QUEUED
         stream.queued_bytes += len(piece)
+        self.queued_bytes += len(piece)
         self.pending_bytes += len(piece)
         self.messages_out += 1
         self._join_ring(stream)
@@ -303,6 +308,7 @@ class Outbound(Generic[M]):
         self.streams.pop(stream.id, None)
         stream.sending = OVER
         self.pending_bytes -= stream.queued_bytes
+        self.queued_bytes -= stream.queued_bytes
         stream.queued_bytes = 0
         stream.queue = None
         if stream.partial is not None or stream.granted_bytes or stream.held is not None:
@@ -390,6 +396,17 @@ class Outbound(Generic[M]):
 
     # Output.
 
+    def backlog_of(self, stream: Stream[M]) -> int:
+        """Return how much of the connection's output counts against a stream, for backpressure.
+
+        That is all of it, unless the stream has nothing queued. It then waits for no other stream's
+        queue, and only whole frames count. They count `PASSING_WEIGHT` times, so that they add
+        little to a connection that is full already.
+        """
+        if stream.queued_bytes:
+            return self.pending_bytes
+        return min(self.pending_bytes, PASSING_WEIGHT * (self.pending_bytes - self.queued_bytes))
+
     def take(self, limit: int) -> bytes:
         """Return all control and finished frames, then queued data up to about `limit` bytes."""
         if not self._control and not self._ring:
@@ -431,6 +448,7 @@ class Outbound(Generic[M]):
             self._window -= room
             stream.send_credit -= room
             stream.queued_bytes -= room
+            self.queued_bytes -= room
             self.pending_bytes += 9
             budget -= room + 9
             if stream.queued_bytes:

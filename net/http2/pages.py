@@ -107,8 +107,8 @@ class _Writer(Generic[M]):
 
     @property
     def pending_bytes(self) -> int:
-        """Bytes queued for this stream, or a quarter of what the connection has if that is more."""
-        return max(self._stream.queued_bytes, self._out.pending_bytes // 4)
+        """Bytes queued for this stream, or a quarter of its connection's backlog if larger."""
+        return max(self._stream.queued_bytes, self._out.backlog_of(self._stream) // 4)
 
     def respond(self, response: Http1Response) -> None:
         """Send the whole answer."""

@@ -521,8 +521,7 @@ class Reactor:
                 if sent_bytes >= SEND_BYTES_MAX:
                     connection.unsent = unsent
                     self._again[connection] = None
-                    if isinstance(codec, Http1Connection):
-                        self._show_interest(connection)
+                    self._show_interest(connection, has_read=True)
                     return
         except OSError as error:
             self._lost(connection, str(error))
@@ -534,17 +533,23 @@ class Reactor:
         if codec.closing and (sent_bytes or not connection.deadline_ms):
             connection.deadline_ms = self._now_ms() + STALL_MS_MAX
         if unsent or connection.is_ended or isinstance(codec, Http1Connection):
-            self._show_interest(connection)
+            self._show_interest(connection, has_read=sent_bytes > 0)
         else:
             link.want(READ)
 
-    def _show_interest(self, connection: Connection) -> None:
-        """Register for the events that this connection waits for."""
+    def _show_interest(self, connection: Connection, *, has_read: bool = False) -> None:
+        """Register for the events that this connection waits for.
+
+        `has_read`: the other end has just taken output. Its streams are then heard however much is
+        left, so that a renewal does not wait for a long list. HTTP/1.1 answers in order anyway.
+        """
         codec = connection.codec
         interest = WRITE if connection.unsent else 0
         is_full = connection.unsent and codec and codec.pending_bytes > OUTPUT_BYTES_MAX
-        if isinstance(codec, Http1Connection) and codec.is_paused:
-            is_full = True
+        if isinstance(codec, Http1Connection):
+            is_full = is_full or codec.is_paused
+        elif has_read:
+            is_full = False
         if not is_full and not connection.is_ended:
             interest |= READ
         connection.link.want(interest)

@@ -59,6 +59,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "deltas": Part(0.4, 12, ("core/mvcc/superseded", "core/mvcc/delta")),
     "images": Part(0.6, 15, ("core/mvcc/loading", "core/mvcc/row_versions", "core/mvcc/unloading")),
     "buffer": Part(0.3, 10, ("net/event_loop/store_buffer", "net/event_loop/dead_rows")),
+    "applying": Part(0.1, 5, ("net/event_loop/apply_queue",)),
+    "output": Part(0.1, 3, ("net/http2/outbound",)),
     "log": Part(0.3, 9, ("net/raft/log",)),
     "backlog": Part(0.2, 4, ("net/raft/backlog",)),
     "scans": Part(0.6, 18, ("core/mvcc/usage", "core/mvcc/listing", "core/mvcc/hashing")),

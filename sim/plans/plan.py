@@ -24,6 +24,7 @@ FUZZERS: Final = (
     "dials", "greetings", "joins", "backups", "archive", "segments",
     "weights", "pacing", "structures", "deltas", "images", "buffer", "log", "backlog", "scans",
     "forms", "api", "limits", "configurations", "sending", "forwards", "scenes",
+    "applying", "output",
     "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",
     "undo", "batches", "switches",
 )  # fmt: skip

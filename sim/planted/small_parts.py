@@ -12,7 +12,10 @@ from core.mvcc.superseded import DeltaCursor
 from core.requests.admission import Admission
 from core.requests.commands import Commands
 from core.requests.pacing import Pacer
+from net.event_loop.apply_queue import ApplyQueue
+from net.event_loop.proposals import Proposals
 from net.event_loop.store_buffer import StoreBuffer
+from net.http2.outbound import Outbound
 from net.raft.backlog import Backlog
 from net.raft.handed_over import HandedOver
 from net.raft.log import RaftLog
@@ -237,4 +240,27 @@ def transfers_end_proposals() -> Generator[None]:
 def old_leaders_heed_only_the_target() -> Generator[None]:
     """A leader that hands over ends its proposals if a third member tells it of the new term."""
     with swapped(Leader, "has_handed_over", _nothing):
+        yield
+
+
+@found_by("applying", SMALL_PARTS, seed=6, budget=15)
+def slices_count_commands() -> Generator[None]:
+    """A turn applies as many large transactions as puts, and the member is silent meanwhile."""
+    take = ApplyQueue.slice
+
+    def unweighed(queue: ApplyQueue, packs: Proposals, _state: object) -> object:
+        return take(queue, packs)
+
+    with swapped(ApplyQueue, "slice", unweighed):
+        yield
+
+
+@found_by("output", SMALL_PARTS)
+def watches_wait_for_lists() -> Generator[None]:
+    """A watch pauses while long lists wait on its connection."""
+
+    def whole(out: Outbound[object], _stream: object) -> int:
+        return out.pending_bytes
+
+    with swapped(Outbound, "backlog_of", whole):
         yield

@@ -66,3 +66,4 @@ def _limits(size: int) -> Iterator[tuple[object, str, object]]:
     yield client_port, "NOTICES_PER_TURN", size
     yield client_port, "INPUTS_PER_TURN", size
     yield client_port, "STREAM_BYTES_HIGH", 1_000 * size
+    yield client_port, "CONNECTION_BYTES_HIGH", 4_000 * size

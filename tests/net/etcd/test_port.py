@@ -10,7 +10,7 @@ from net.etcd.application import MemberApplication
 from net.etcd.client_port import CONNECTION_BYTES_HIGH, INPUTS_PER_TURN, STREAM_BYTES_HIGH
 from net.pb import rpc_pb2 as pb
 from net.transport.listen import PeerInfo
-from tests.support.grpc_world import KV, MAINTENANCE, Client, GrpcWorld, put
+from tests.support.grpc_world import KEEPALIVE, KV, LEASE, MAINTENANCE, Client, GrpcWorld, put
 from tests.support.http2_client import PREFACE, SETTINGS_ACK, settings
 
 VALUE = b"x" * 100_000
@@ -77,6 +77,46 @@ def test_a_connection_that_is_not_read_holds_so_much_and_no_more(world: GrpcWorl
     world.settle(60)
     for stream in streams:
         assert mods(slow, stream) == list(range(2, 17))
+
+
+@pytest.mark.parametrize("method", ["Range", "RangeStream"])
+def test_events_progress_renewals_and_small_answers_pass_lists(
+    world: GrpcWorld, method: str
+) -> None:
+    write(world, 25)
+    client, writer = world.connect(WINDOW), world.connect()
+    lease = client.call(LEASE + "LeaseGrant", pb.LeaseGrantRequest(TTL=60)).ID
+    watch, renewals = client.watch(pb.WatchCreateRequest(key=b"tick")), client.begin(KEEPALIVE)
+    for _ in range(5):
+        client.send(
+            client.begin(KV + method), pb.RangeRequest(key=b"k", range_end=b"l"), ended=True
+        )
+    world.settle(20)
+    revisions = [writer.call(KV + "Put", put(b"tick", b"")).header.revision for _ in range(3)]
+    client.send(watch, pb.WatchRequest(progress_request={}))
+    client.send(renewals, pb.LeaseKeepAliveRequest(ID=lease))
+    assert client.call(KV + "Range", pb.RangeRequest(key=b"tick")).count == 1
+    assert mods(client, watch) == revisions
+    progress = client.watched(watch)[-1]
+    assert (progress.watch_id, progress.header.revision) == (-1, revisions[-1])
+    assert len(client.streams[renewals].messages()) == 1
+    assert client.connection.pending_bytes > CONNECTION_BYTES_HIGH
+
+
+def test_little_passes_lists_on_a_connection_that_is_not_read(world: GrpcWorld) -> None:
+    write(world, 25)
+    slow, writer = world.connect(), world.connect()
+    watch = slow.watch(pb.WatchCreateRequest(key=b"tick"))
+    slow.reads = False
+    for _ in range(2):
+        slow.send(slow.begin(KV + "Range"), pb.RangeRequest(key=b"k", range_end=b"l"), ended=True)
+    world.settle()
+    before = slow.connection.pending_bytes
+    ticks = [writer.call(KV + "Put", put(b"tick", bytes(15_000))) for _ in range(30)]
+    assert slow.connection.pending_bytes - before <= CONNECTION_BYTES_HIGH // 16 + 15_200
+    slow.reads = True
+    world.settle(20)
+    assert mods(slow, watch) == [each.header.revision for each in ticks]
 
 
 def test_a_stream_of_chunks_that_is_not_read_holds_so_much_and_no_more(world: GrpcWorld) -> None:

@@ -160,6 +160,20 @@ def test_nothing_is_read_from_a_link_that_does_not_take_its_answers() -> None:
     assert (link.interest, codec.heard, codec.pending_bytes) == (READ, PREFACE + b"more", 0)
 
 
+def test_a_link_that_takes_a_long_answer_slowly_is_read_meanwhile() -> None:
+    stage = Stage()
+    link = stage.connect(PREFACE)
+    codec = stage.application.codecs[0]
+    link.room = 0
+    codec.say(b"x" * (4 * OUTPUT_BYTES_MAX))
+    stage.reactor.wake()
+    stage.settle()
+    link.inbox.append(b"renewal")
+    link.room = 10_000
+    stage.settle()
+    assert (len(link.sent), codec.heard, link.interest) == (10_000, PREFACE + b"renewal", WRITE)
+
+
 def test_a_long_answer_shares_the_turn_with_a_short_one() -> None:
     stage = Stage()
     long, short = stage.connect(PREFACE), stage.connect(PREFACE)
