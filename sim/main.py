@@ -311,6 +311,8 @@ def merge(files: tuple[str, ...], html: str | None) -> None:
 @click.option("--at-least", type=click.FloatRange(0, 100), default=0.0, metavar="PERCENT",
               help="Exit with 1 if fewer lines of the core, Raft, the loop, the journal or the "
                    "peers ran.")  # fmt: skip
+@click.option("--groups-at-least", type=click.FloatRange(0, 100), default=0.0, metavar="PERCENT",
+              help="The same for each group of the code that can lose data.")  # fmt: skip
 @click.option(
     "-j", "--jobs", type=click.IntRange(1), help="Worker processes.  [default: one per core]"
 )
@@ -320,9 +322,10 @@ def coverage(
     fuzz_percent: int | None,
     data: Path | None,
     at_least: float,
+    groups_at_least: float,
     jobs: int | None,
 ) -> None:
-    """List the lines and branches of core and net that a batch never takes."""
+    """List the lines and branches of the product that a batch never takes."""
     from importlib.util import find_spec
 
     if find_spec("coverage") is None:
@@ -336,7 +339,10 @@ def coverage(
         fuzz_percent=PERCENT if fuzz_percent is None else fuzz_percent,
     )  # fmt: skip
     try:
-        worth = cover(batch, data, jobs=jobs or _cores(), at_least=at_least, say=click.echo)
+        worth = cover(
+            batch, data, jobs=jobs or _cores(), at_least=at_least, say=click.echo,
+            groups_at_least=groups_at_least,
+        )  # fmt: skip
     except CoverageDataError as error:
         _refuse("coverage", str(error))
     sys.exit(worth)

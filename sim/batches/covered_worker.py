@@ -12,7 +12,11 @@ from coverage import Coverage
 
 from sim.batches.task import Outcome, Task
 
-PACKAGES: Final = ("core", "net")
+PACKAGES: Final = (
+    "core", "net",
+    "server/archive", "server/backups", "server/destinations", "server/directory", "server/restore",
+)  # fmt: skip
+"""Of `server`, the folders whose faults can lose data."""
 DATA_NAME: Final = "lines"
 
 

@@ -1,6 +1,6 @@
-"""`trine sim coverage`: the lines and branches of `core` and `net` that a batch never takes.
+"""`trine sim coverage`: the lines and branches of the product that a batch never takes.
 
-Every module of the two packages counts, also one that the batch never imports, except `LEFT_OUT`.
+Every module of `PACKAGES` counts, also one that the batch never imports, except `LEFT_OUT`.
 """
 
 import ast
@@ -22,10 +22,27 @@ from sim.batches.pool import Pool, TimeLimits
 from sim.batches.progress import Progress
 from sim.batches.runner import Batch, Runner, Worth
 
-LEFT_OUT: Final = ("net/pb/", "net/retired/", "core/old_", "core/retired.py")
-"""Generated code, and what is kept for programs of earlier releases."""
+LEFT_OUT: Final = (
+    "net/pb/", "net/retired/", "core/old_", "core/retired.py", "server/destinations/s3.py",
+)  # fmt: skip
+"""Generated code, what is kept for programs of earlier releases, and S3's client."""
 MAIN_PARTS: Final = ("core", "net/raft", "net/event_loop", "net/journal", "net/peers")
 """The parts that `--at-least` applies to."""
+_BACKUP_FILE: Final = (
+    "bbolt", "etcd_auth", "etcd_buckets", "etcd_members", "etcd_snapshot", "facts", "opening",
+    "protection", "saving", "snapshot", "source", "trine_source",
+)  # fmt: skip
+"""What writes and reads a backup. The rest of `net/backup` reads other programs' directories."""
+GROUPS: Final[Mapping[str, tuple[str, ...]]] = {
+    "the data directory": ("server/directory/",),
+    "backups and the archive": (
+        "server/archive/", "server/backups/", "server/destinations/",
+        *(f"net/backup/{name}.py" for name in _BACKUP_FILE),
+    ),
+    "restores": ("server/restore/",),
+    "repairs and checkpoints": ("net/integrity/", "net/store/checkpoint_process.py"),
+}  # fmt: skip
+"""The code that can lose data on an operator's worst day, by the beginnings of its paths."""
 _LOOP: Final = "net/event_loop/member_loop.py:MemberLoop"
 PATHS: Final[Mapping[str, tuple[str, ...]]] = {
     "the inline sync": (f"{_LOOP}._sync continue_turn(", f"{_LOOP}._sync _synced_batch ="),
@@ -52,6 +69,20 @@ class Module(NamedTuple):
     branches: int
     missed_branches: Sequence[tuple[int, int]]
     """From line to line; a negative one leaves the function."""
+    in_functions: frozenset[int] = frozenset()
+    """Those of `lines` that an import alone does not run."""
+
+
+class Share(NamedTuple):
+    """How many of the statements inside the functions of a group ran."""
+
+    ran: int
+    statements: int
+
+    @property
+    def percent(self) -> float:
+        """Rounded down to a tenth."""
+        return _percent(self.ran, self.statements)
 
 
 class CoverageDataError(Exception):
@@ -59,7 +90,13 @@ class CoverageDataError(Exception):
 
 
 def cover(
-    batch: Batch, data: Path | None, *, jobs: int, at_least: float, say: Callable[[str], None]
+    batch: Batch,
+    data: Path | None,
+    *,
+    jobs: int,
+    at_least: float,
+    say: Callable[[str], None],
+    groups_at_least: float = 0.0,
 ) -> Worth:
     """Run a batch under coverage.py, and print its gaps. Raises CoverageDataError.
 
@@ -75,14 +112,17 @@ def cover(
             with pool, Progress(runner.line, say) as progress:
                 runner.run(pool, progress)
         modules = _modules_of(folder, Path(scratch, "all"))
-    say("\n".join((*gap_lines(modules), "", parts_table(modules), "")))
+    say("\n".join((*gap_lines(modules), "", parts_table(modules), "", groups_table(modules), "")))
     skipped = paths_not_taken(modules)
     for name, places in skipped.items():
         say(f"{name}: " + (f"not taken ({', '.join(places)})" if places else "taken"))
     low = [part for part in MAIN_PARTS if percent_of(modules, part) < at_least]
     if low:
         say(f"below {at_least:g} % of the lines: {', '.join(low)}")
-    return max(runner.report.worth, Worth.VERDICT if low else Worth.CLEAN)
+    behind = [name for name in GROUPS if share_of(modules, name).percent < groups_at_least]
+    if behind:
+        say(f"below {groups_at_least:g} % of the statements in functions: {', '.join(behind)}")
+    return max(runner.report.worth, Worth.VERDICT if low or behind else Worth.CLEAN)
 
 
 def _claim(folder: Path) -> None:
@@ -126,7 +166,18 @@ def module_of(measured: Coverage, path: str, root: Path = ROOT) -> Module:
     taken = reporter.translate_arcs(taken)
     open_lines = {line for line, (total, done) in exits.items() if done < total}
     branches = sorted(arc for arc in reporter.arcs() - taken if arc[0] in open_lines)
-    return Module(path, lines, missed, sum(total for total, _ in exits.values()), branches)
+    count = sum(total for total, _ in exits.values())
+    return Module(path, lines, missed, count, branches, _in_functions(root / path) & set(lines))
+
+
+def _in_functions(file: Path) -> frozenset[int]:
+    nodes = ast.walk(ast.parse(file.read_bytes()))
+    functions = (node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+    return frozenset(
+        line
+        for each in functions
+        for line in range(each.body[0].lineno, (each.end_lineno or 0) + 1)
+    )
 
 
 def gap_lines(modules: Sequence[Module]) -> Iterator[str]:
@@ -156,7 +207,7 @@ def percent_of(modules: Sequence[Module], part: str) -> float:
 
 
 def parts_table(modules: Sequence[Module]) -> str:
-    """Return the shares of `core`, and of each folder of `net`."""
+    """Return the shares of `core`, and of each folder of `net` and `server`."""
     rows: list[Sequence[str]] = []
     for part in dict.fromkeys(map(_part_of, modules)):
         own = [module for module in modules if _part_of(module) == part]
@@ -165,6 +216,20 @@ def parts_table(modules: Sequence[Module]) -> str:
         taken = _percent(branches - sum(len(m.missed_branches) for m in own), branches)
         rows.append((part, str(lines), f"{ran:.1f} %", str(branches), f"{taken:.1f} %"))
     return table(("part", "lines", "taken", "branches", "taken"), rows)
+
+
+def share_of(modules: Sequence[Module], group: str) -> Share:
+    """Return the share of one of `GROUPS`."""
+    own = [module for module in modules if module.path.startswith(GROUPS[group])]
+    ran = sum(len(module.in_functions.difference(module.missed)) for module in own)
+    return Share(ran, sum(len(module.in_functions) for module in own))
+
+
+def groups_table(modules: Sequence[Module]) -> str:
+    """Return the shares of `GROUPS`."""
+    shares = {name: share_of(modules, name) for name in GROUPS}
+    rows = [(name, str(e.statements), f"{e.percent:.1f} %") for name, e in shares.items()]
+    return table(("code that can lose data", "statements in functions", "taken"), rows)
 
 
 def paths_not_taken(modules: Sequence[Module]) -> dict[str, list[str]]:

@@ -2,11 +2,25 @@
 
 import runpy
 from pathlib import Path
+from threading import Thread
 
 import pytest
 from coverage import Coverage
 
-from sim.batches.covering import PATHS, gap_lines, line_of, module_of, parts_table, percent_of
+from sim.batches.commits import ROOT
+from sim.batches.covered_worker import PACKAGES
+from sim.batches.covering import (
+    GROUPS,
+    PATHS,
+    Share,
+    gap_lines,
+    groups_table,
+    line_of,
+    module_of,
+    parts_table,
+    percent_of,
+    share_of,
+)
 from tests.sim.test_main import Told, trine_sim
 
 STEPS = """\
@@ -40,6 +54,23 @@ def test_lines_and_branches_that_never_ran_are_listed(tmp_path: Path) -> None:
     ]
     assert percent_of(modules, "core") == 66.6
     assert "core 9 66.6 % 4 50.0 %" in " ".join(parts_table(modules).replace("|", "").split())
+
+
+def test_a_group_counts_statements_in_functions_also_those_of_threads(tmp_path: Path) -> None:
+    (tmp_path / "server/directory").mkdir(parents=True)
+    (file := tmp_path / "server/directory/steps.py").write_text(STEPS)
+    measured = Coverage(data_file=None, branch=True, config_file=False, include=[f"{tmp_path}/*"])
+    with measured.collect():
+        (thread := Thread(target=runpy.run_path, args=(str(file),))).start()
+        thread.join()
+    modules = [module_of(measured, "server/directory/steps.py", tmp_path)]
+    assert share_of(modules, "the data directory") == Share(ran=4, statements=6)
+    assert "the data directory 6 66.6 %" in " ".join(groups_table(modules).replace("|", "").split())
+
+
+def test_each_path_of_a_group_exists_and_is_measured() -> None:
+    paths = [path for paths in GROUPS.values() for path in paths]
+    assert [e for e in paths if not ((ROOT / e).exists() and e.startswith(PACKAGES))] == []
 
 
 def test_the_functions_on_the_paths_of_production_exist() -> None:
