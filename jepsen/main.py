@@ -1,4 +1,4 @@
-"""The command `trine jepsen`: run, drill, matrix, check, cleanup, export.
+"""The command `trine jepsen`: run, drill, matrix, lives, check, cleanup, export.
 
 This module has the flags, messages and exit codes. It imports the modules that do the work only
 when they are needed. Exit codes: 0 passed, 1 a guarantee was broken or left undecided, 2 the
@@ -9,15 +9,19 @@ from __future__ import annotations
 
 import random
 import shlex
+import shutil
 import signal
 import sys
 import time
 from collections.abc import Generator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import click
+
+from sim.lives.command import Wanted, life_options, run_lives
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Judgement
@@ -50,6 +54,7 @@ _SPARE_KNOWN = click.option(
     is_flag=True,
     help="Avoid etcd #18667, which every long run triggers before etcd 3.7.",
 )
+_PROGRAM = click.Path(exists=True, dir_okay=False, executable=True, path_type=Path)
 _SEED = click.option("--seed", type=click.IntRange(0), help="Seed of all random choices.")
 _OUT = click.option(
     "--out",
@@ -329,6 +334,66 @@ def matrix(
         sys.exit(EXIT_VERDICT)
 
 
+@jepsen.command(short_help="Play an operator's procedures and slips on real members.")
+@life_options
+@click.option(
+    "--last-release",
+    type=_PROGRAM,
+    metavar="PROGRAM",
+    help="The program trine of the last release; a third of the lives then begin with it.",
+)
+@click.option(
+    "--etcdutl", type=_PROGRAM, metavar="PROGRAM", help="For take_over.  [default: from PATH]"
+)
+@click.option(
+    "--patience",
+    type=click.FloatRange(1, 10),
+    default=1,
+    show_default=True,
+    help="Factor for all time limits and the election timeout, on a busy machine.",
+)
+@click.option("--planted", default="", help="Run with a planted bug of sim/planted.")
+@click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Directory for the logs and files of failed lives.  [default: jepsen-runs/TIME]",
+)
+def lives(
+    last_release: Path | None,
+    etcdutl: Path | None,
+    patience: float,
+    planted: str,
+    out: Path | None,
+    **options: Any,
+) -> None:
+    """Play lives of a cluster, as trine sim lives does, with real processes on loopback.
+
+    Without FILE each seed draws a life. The operator does what Trine prints. A failure is shrunk.
+    """
+    from jepsen.environment.cluster import ClusterError
+    from jepsen.lives.site import Setup, play_for_real
+
+    found = etcdutl or shutil.which("etcdutl")
+    setup = Setup(
+        out=out or _new_out(),
+        last_release=last_release and last_release.absolute(),
+        etcdutl=Path(found).absolute() if found else None,
+        planted=planted,
+        patience=patience,
+    )
+    try:
+        setup.check()
+        if not found:
+            click.echo("etcdutl was not found: the step take_over is skipped")
+        with _interruptible():
+            play = partial(play_for_real, setup)
+            run_lives(Wanted(**options), play, has_old_release=last_release is not None)
+    except (ClusterError, OSError) as error:
+        _refuse(str(error))
+    except KeyboardInterrupt:
+        _refuse("interrupted")
+
+
 @jepsen.command()
 @click.argument("history", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.option("--as-linear", is_flag=True, help="Judge serializable reads as linearizable.")
@@ -421,12 +486,15 @@ def _repeatable(seed: int | None, out: Path | None) -> tuple[int, Path, str]:
     """Return the seed and the directory of a run, and the command that repeats it."""
     given = seed is not None
     seed = random.randrange(1 << 31) if seed is None else seed
-    out = out or Path("jepsen-runs") / time.strftime("%Y%m%d-%H%M%S")
     return (
         seed,
-        out,
+        out or _new_out(),
         shlex.join(["trine", *sys.argv[1:], *([] if given else ["--seed", str(seed)])]),
     )
+
+
+def _new_out() -> Path:
+    return Path("jepsen-runs") / time.strftime("%Y%m%d-%H%M%S")
 
 
 def _execute(asked: RunArguments) -> None:

@@ -27,7 +27,7 @@ def history(path: Path, workload: str = "register") -> Path:
     return path
 
 
-@pytest.mark.parametrize("name", ["run", "drill", "matrix", "check", "export", "cleanup"])
+@pytest.mark.parametrize("name", ["run", "drill", "matrix", "lives", "check", "export", "cleanup"])
 def test_every_command_has_help(name: str) -> None:
     told = trine("jepsen", name, "--help")
     assert (told.code, told.err) == (0, "")
