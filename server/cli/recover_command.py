@@ -152,7 +152,8 @@ def _recover(
     stamp = layout.stamp_of(time.time())
     facts = rebuild(
         places,
-        own,
+        # After a kill the store may lack this member, or its new address.
+        None if peer_urls is None else own,
         cluster_id=randbits(64),
         bump_revision=bump_revision,
         mark_compacted=mark_compacted,
@@ -207,7 +208,8 @@ def told(places: Places, held: Holding, own: Member, bump_revision: int) -> Iter
     yield f"  journal            up to term {held.last_term}, index {held.last_index}"
     yield ""
     yield "It will be replaced by a new cluster with a new ID and this one member:"
-    yield f"  member             {own.id:x} {own.name} at {','.join(own.peer_urls)}"
+    at = f"{own.name} at {','.join(own.peer_urls)}" if own.peer_urls else "as its journal has it"
+    yield f"  member             {own.id:x} {at}"
     yield f"  data               the whole journal is applied, up to index {held.last_index}"
     if bump_revision:
         yield f"  revision           raised by {bump_revision}: clients list and watch again"
@@ -222,7 +224,7 @@ def told(places: Places, held: Holding, own: Member, bump_revision: int) -> Iter
 
 
 def _member(held: Holding, peer_urls: str | None) -> Member:
-    """Return the member of the new cluster."""
+    """Return the member of the new cluster, as far as the store and the option tell."""
     own = held.own or Member(held.member_id, "", ())
     urls = own.peer_urls
     if peer_urls is not None:
@@ -230,9 +232,6 @@ def _member(held: Holding, peer_urls: str | None) -> Member:
             urls = tuple(advertised(url) for url in peer_urls.split(",") if url.strip())
         except UrlError as fault:
             raise click.UsageError(f"--peer-urls: {fault}.") from fault
-    if not urls:
-        raise RebuildError(
-            "the peer URLs of this member are not in its store: give --peer-urls with the value of "
-            "its --initial-advertise-peer-urls"
-        )
+        if not urls:
+            raise click.UsageError("--peer-urls: give at least one URL.")
     return survivor(held, urls)

@@ -142,13 +142,12 @@ def holding(places: Places) -> Holding:
 
 def survivor(held: Holding, peer_urls: tuple[str, ...]) -> Member:
     """Return the member of the new cluster. It publishes name and client URLs once it runs."""
-    own = held.own or Member(held.member_id, "", ())
-    return Member(own.id, own.name, peer_urls, (), MemberRole.VOTER, own.failure_domain)
+    return _as_voter(held.own or Member(held.member_id, "", ()), peer_urls)
 
 
 def rebuild(
     places: Places | Directory,
-    own: Member,
+    own: Member | None,
     *,
     cluster_id: int,
     bump_revision: int,
@@ -158,14 +157,22 @@ def rebuild(
 ) -> Meta:
     """Replace the directory by that of the new cluster, and keep the old files; return its facts.
 
-    `own` is the member of the new cluster, with its ID, name and URLs. `done_at_start` is the new
-    content of that file, if any. Raises OSError, StoreError, RefusedToStartError, and the errors of
-    an unreadable journal; then no data is lost.
+    `own` is the member of the new cluster, with its ID, name and URLs; None for those at the end of
+    the journal. `done_at_start` is the new content of that file, if any. Raises OSError,
+    StoreError, RebuildError, RefusedToStartError, and the errors of an unreadable journal; then no
+    data is lost.
     """
     where = places.directory if isinstance(places, Places) else places
     disk = plain_of(where.disk)
     with switch.staging(where, Procedure.RECOVERY) as stage:
-        snapshot, new = replayed(where, stage), f"{stage}/store"
+        (snapshot, listed), new = _replay(where, stage), f"{stage}/store"
+        if own is None:
+            if listed is None or not listed.peer_urls:
+                raise RebuildError(
+                    "neither store nor journal has the peer URLs of this member: give --peer-urls "
+                    "with the value of its --initial-advertise-peer-urls"
+                )
+            own = _as_voter(listed, listed.peer_urls)
         facts = restore(
             snapshot, new, identity=Identity(cluster_id, own.id), bump_revision=bump_revision,
             mark_compacted=mark_compacted, disk=where.disk, vfs=where.vfs,
@@ -202,18 +209,29 @@ def replayed(where: Directory, scratch: str) -> str:
 
     It opens a copy as a single member, which applies its whole journal.
     """
+    return _replay(where, scratch)[0]
+
+
+def _replay(where: Directory, scratch: str) -> tuple[str, Member | None]:
+    """Do as `replayed`; also return the member's own entry in the member list."""
     disk, copy, snapshot = plain_of(where.disk), f"{scratch}/copy", f"{scratch}/snapshot.db"
     there = attrs.evolve(where, data=copy, journal=f"{copy}/{layout.JOURNAL}", reserve_bytes=0)
     disk.make_directory(there.journal)
     for path, name in _files(where):
         copy_file(disk, path, f"{copy}/{name}")
     with closing(open_member(there, _CONFIG, Metrics(), SILENT, identity=Identity(0, 0))) as opened:
-        driver = opened.driver
+        driver, own_id = opened.driver, opened.identity.member_id
+        stored = driver.node.state.members.get(own_id)
         if not driver.flush_now(driver.node.now_ms):
             raise DiskFull(driver.store.path)
         driver.store.backup(snapshot)
+        own = driver.node.state.members.get(own_id, stored)
     remove(disk, copy)
-    return snapshot
+    return snapshot, own
+
+
+def _as_voter(own: Member, peer_urls: tuple[str, ...]) -> Member:
+    return Member(own.id, own.name, peer_urls, (), MemberRole.VOTER, own.failure_domain)
 
 
 def _begin_membership(where: Directory, directory: str, facts: Meta, own: Member) -> None:

@@ -2,13 +2,14 @@
 
 import os
 import re
+import shutil
 from pathlib import Path
 
 import pytest
 
 from core.events.inputs import CommandReceived
 from core.model.members import Member
-from core.model.operations import Put
+from core.model.operations import MemberUpdate, Put
 from core.node import NodeConfig
 from net.backup.snapshot import BUMP_REVISION
 from net.disk import DiskFull, RealDisk
@@ -19,7 +20,7 @@ from net.store.store import Store
 from server.backups.succession import find_succession, predecessors, read_origin
 from server.configuration.preflight import preflight
 from server.destinations.catalogue import parse_name
-from server.directory.disaster_recovery import Places, finish, is_interrupted
+from server.directory.disaster_recovery import Places, finish, holding, is_interrupted
 from server.directory.opening import Directory, Opened, open_member
 from sim.environment.manual_loop import ManualLoop
 from tests.support.command import trine
@@ -104,12 +105,31 @@ def test_a_disk_without_room_for_the_journals_writes_stops_the_recovery(
     with monkeypatch.context() as full:
         full.setattr(Store, "write", without_rows)
         where = lost(tmp_path / "d")
-        command = ("recover", str(where), "--yes", "--peer-urls", "https://10.0.0.2:2380")
+        command = ("recover", str(where), "--yes")
         told = trine(*command)
     assert told.code == 1
     assert "no space left on the disk; no data is lost" in told.err
     assert trine(*command).code == 0
     assert keys(where)[0] == [b"/a", b"/b"]
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+def test_the_address_of_a_killed_member_comes_from_its_journal(tmp_path: Path, is_moved) -> None:
+    where, url = tmp_path / "d", f"https://10.0.0.{9 if is_moved else 2}:2380"
+    if is_moved:
+        lost(where)
+    member = opened(where, *MEMBERS)
+    update = CommandReceived("client", MemberUpdate(2, (url,)), 10)
+    ManualLoop(member.driver).settle(member.driver.node.now_ms + 60)
+    ManualLoop(member.driver).settle(member.driver.node.now_ms + 1, *[update] * is_moved)
+    killed = shutil.copytree(where, tmp_path / "killed")
+    member.close()
+    stored = holding(Places(str(killed), str(killed / "journal"))).own
+    assert stored == (MEMBERS[1] if is_moved else None)
+
+    assert "up to term" in trine("recover", str(killed)).out
+    assert trine("recover", str(killed), "--yes").code == 0
+    assert keys(killed)[2] == [Member(2, "b", (url,))]
 
 
 def test_the_new_cluster_has_one_member_and_all_it_had(tmp_path: Path) -> None:
