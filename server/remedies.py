@@ -15,7 +15,7 @@ from enum import StrEnum
 from shlex import join
 from typing import Any, Final, NamedTuple
 
-from attrs import Factory, field, frozen
+from attrs import Factory, evolve, field, frozen
 
 
 class Action(StrEnum):
@@ -87,6 +87,14 @@ class Named(NamedTuple):
     name: str = ""
 
 
+class Joining(StrEnum):
+    """How members join a cluster. Remedies are written for `FLAGS`: see `Remedy.fitted`."""
+
+    FLAGS = "flags"
+    TOKENS = "tokens"
+    DQLITE = "dqlite"
+
+
 class Loss(StrEnum):
     """Which acknowledged writes a step may give up."""
 
@@ -151,6 +159,10 @@ class Step:
     detail: str = field(default="", kw_only=True)
     """Words that follow the action's own. They never name another action."""
     loses: Loss = field(default=Factory(_usual_loss, takes_self=True), kw_only=True)
+    keeps: tuple[str, ...] = field(default=(), kw_only=True)
+    """The entries that stay in a directory which is emptied."""
+    joining: Joining = field(default=Joining.FLAGS, kw_only=True)
+    """How a member is added."""
 
     def __attrs_post_init__(self) -> None:
         if self.loses is Loss.NONE and self.action in _LOSS_OF:
@@ -163,7 +175,7 @@ class Step:
         known = {"DIR": self.path, "SOURCE": self.path, "URL": self.value, "ID": one.id}
         # A name that another member reports is never pasted into a shell.
         known["NAME"] = "" if one.id else one.name
-        words = _COMMANDS.get(self.action, "").split()
+        words = _ADDING.get(self.joining, ("", _COMMANDS.get(self.action, "")))[1].split()
         return tuple(known.get(each) or each for each in words if each != "SOURCE" or self.path)
 
 
@@ -192,6 +204,12 @@ class Remedy:
 
     def __or__(self, other: "Remedy") -> "Remedy":
         return Remedy((*self.ways, *other.ways))
+
+    def fitted(self, joining: Joining) -> "Remedy":
+        """Return it for a cluster whose members join in this way."""
+        if joining is Joining.FLAGS:
+            return self
+        return Remedy(tuple(_fitted(each, joining) for each in self.ways))
 
     @property
     def text(self) -> str:
@@ -230,6 +248,7 @@ class RemediedError(Exception):
 
     def __init__(self, problem: str = "", remedy: Remedy | None = None) -> None:
         super().__init__(problem if remedy is None else remedy.after(problem))
+        self.problem = problem
         self.remedy = remedy
 
 
@@ -258,11 +277,11 @@ def from_json(ways: Sequence[Mapping[str, Any]]) -> Remedy:
     )
 
 
-def mounting(on: Who | tuple[Named, ...] = Who.THIS) -> Remedy:
+def mounting(on: Who | tuple[Named, ...] = Who.THIS, loses: Loss = Loss.NONE) -> Remedy:
     """Return the way back to a member's own directory. One that printed a refusal has stopped."""
     stop = () if on is Who.THIS else (Step(Action.STOP, on),)
     start = () if on is Who.THIS else (Step(Action.START, on),)
-    return do(*stop, Step(Action.MOUNT, on), *start, when=When.VOLUME_EXISTS)
+    return do(*stop, Step(Action.MOUNT, on, loses=loses), *start, when=When.VOLUME_EXISTS)
 
 
 def recovery_from(survivor: Who | tuple[Named, ...]) -> tuple[Step, ...]:
@@ -291,6 +310,36 @@ START_EMPTY: Final = do(
 )
 AFTER_DAMAGE: Final = START_EMPTY | RESTORE
 """For a member whose files cannot be used."""
+
+
+# Clusters with tokens, and in k8s-dqlite's way.
+
+_CREDENTIALS: Final = {
+    Joining.TOKENS: ("trine-certs",),
+    Joining.DQLITE: ("cluster.crt", "cluster.key"),
+}
+_INIT_FILE: Final = (
+    "An empty member needs the cluster's pair, and an `init.yaml` with its own `Address` and the "
+    "other members in `Cluster`."
+)
+
+
+def _fitted(way: Way, joining: Joining) -> Way:
+    """Without its credentials an empty member cannot hear its cluster, and may found another."""
+    actions = {each.action for each in way.steps}
+    # A token is only accepted by a directory without certificates.
+    gets_new = joining is Joining.TOKENS and Action.MEMBER_ADD in actions
+    steps: list[Step] = []
+    for step in way.steps:
+        if step.action is Action.MEMBER_ADD:
+            steps.append(Step(step.action, step.on, joining=joining))
+        elif step.action is Action.EMPTY_DIRECTORY and not gets_new:
+            steps.append(evolve(step, keeps=_CREDENTIALS[joining]))
+        else:
+            steps.append(step)
+    joins = actions & {Action.EMPTY_DIRECTORY, Action.MEMBER_ADD} and Action.RESTORE not in actions
+    note = f"{way.note} {_INIT_FILE}".strip() if joins and joining is Joining.DQLITE else way.note
+    return evolve(way, steps=tuple(steps), note=note)
 
 
 # The text.
@@ -327,7 +376,7 @@ _WORDING: Final = {
     Action.SUPPLY_KEY: "give {who} the key (`--encryption-key-file`, `--encryption-key-command`)",
     Action.SUPPLY_CERTIFICATE: "put a valid certificate in place{on}",
     Action.UPGRADE: "upgrade {who}",
-    Action.EMPTY_DIRECTORY: "move aside the data directory of {who}",
+    Action.EMPTY_DIRECTORY: "move aside {but}the data directory of {who}",
     Action.MOVE_AWAY: "move {path} away",
     Action.DELETE: "delete {path}",
     Action.MEMBER_ADD: "add {who} with {command}",
@@ -337,6 +386,14 @@ _WORDING: Final = {
     Action.REPEAT: "run the same command again",
 }
 """An action that is missing here runs its command on the machine of a member."""
+_ADDING: Final = {
+    Joining.TOKENS: (
+        "start {who} with `--join` and a new token from {command}",
+        "trine token create NAME --data-dir DIR",
+    ),
+    Joining.DQLITE: ("let {who} join", ""),
+}
+"""Wording and command of `Action.MEMBER_ADD` where `trine member add` is not the way."""
 _WHO: Final = {
     Who.THIS: "this member",
     Who.ALL: "all members",
@@ -386,8 +443,10 @@ def _clause(step: Step, last: Who | tuple[Named, ...] | None) -> str:
     if step.on == last and step.on is not Who.THIS:
         who, on = ("it", " there") if is_one else ("them", " on each")
     flags = _listed([f"`--{each}{'=' if step.value else ''}{step.value}`" for each in step.flags])
-    words = _WORDING.get(step.action, "run {command}{on}").format(
-        who=who, on=on, flags=flags, path=step.path, command=f"`{join(step.command)}`"
+    but = f"all but {_listed([f'`{each}`' for each in step.keeps])} in " if step.keeps else ""
+    wording, _ = _ADDING.get(step.joining, (_WORDING.get(step.action, "run {command}{on}"), ""))
+    words = wording.format(
+        who=who, on=on, flags=flags, path=step.path, but=but, command=f"`{join(step.command)}`"
     )
     gap = " " if words and step.detail[:1] not in ("", ",", ":") else ""
     # Where a flag is set comes last: the detail says to what.
@@ -415,6 +474,8 @@ def _step_to_json(step: Step) -> dict[str, object]:
         detail=step.detail,
         command=list(step.command),
         loses=step.loses.value,
+        keeps=list(step.keeps),
+        joining="" if step.joining is Joining.FLAGS else step.joining.value,
     )
 
 
@@ -428,4 +489,6 @@ def _step_from_json(fields: Mapping[str, Any]) -> Step:
         path=fields.get("path", ""),
         detail=fields.get("detail", ""),
         loses=Loss(fields["loses"]),
+        keeps=tuple(fields.get("keeps", ())),
+        joining=Joining(fields.get("joining", Joining.FLAGS)),
     )

@@ -78,6 +78,7 @@ def _consult(access: Access) -> tuple[Facts | None, list[Finding]]:
             problem = f"Cannot list what fills the quota: {printable(str(fault))}."
             remedy = do(by_hand("check `--user`" if each.login else "run `trine doctor` again"))
             findings.append(finding("warning", "endpoint", problem, remedy))
+    facts = facts._replace(outsiders=answers.outsiders)
     return facts, worst_first([*diagnose(facts), *findings])
 
 
@@ -104,7 +105,7 @@ def _endpoint_findings(answers: Answers) -> Iterator[Finding]:
                 f"Cannot examine {printable(fault).rstrip('.')}.",
                 remedy,
             )  # fmt: skip
-    if len({each.cluster for each in answers.facts.values()}) > 1:
+    if len(answers.clusters) > 1:
         which = ", ".join(f"{at} to {each.cluster}" for at, each in answers.facts.items())
         yield finding(
             "critical", "clusters", f"The endpoints belong to different clusters: {which}.",

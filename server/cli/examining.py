@@ -10,9 +10,10 @@ import attrs
 from rich.console import Console
 from rich.status import Status
 
+from core.cluster.disputes import Matter
 from net.pb import doctor_pb2 as pb
 from server.client.calls import Access, CallError, call
-from server.doctor.facts import VOTER, Facts, from_json
+from server.doctor.facts import VOTER, Facts, Member, from_json
 
 EXAMINING_S: Final = 5
 """Added to the timeout: a member waits about this long for the others, and for its count."""
@@ -28,13 +29,31 @@ class Answers(NamedTuple):
     def best(self) -> str:
         """The endpoint that sees most: in a partition, a voter on the leader's side."""
 
-        def sight(endpoint: str) -> tuple[bool, bool, int]:
+        def sight(endpoint: str) -> tuple[bool, bool, bool, int]:
             facts = self.facts[endpoint]
-            has_leader = any(each.leader for each in facts.reports if each.id == facts.examiner)
+            own = [each for each in facts.reports if each.id == facts.examiner]
+            has_leader = any(each.leader for each in own)
+            # An empty member may not know all members.
+            has_data = any(each.applied_index for each in own)
             votes = any(each.role == VOTER for each in facts.members if each.id == facts.examiner)
-            return has_leader, votes, len(facts.reports)
+            return has_leader, has_data, votes, len(facts.reports)
 
         return max(self.facts, key=sight)
+
+    @property
+    def outsiders(self) -> tuple[Member, ...]:
+        """The members at the endpoints that `best` does not list."""
+        listed = {each.id for each in self.facts[self.best].members}
+        asked = (e for seen in self.facts.values() for e in seen.members if e.id == seen.examiner)
+        return tuple(each for each in asked if each.id not in listed)
+
+    @property
+    def clusters(self) -> set[str]:
+        """The ids of the endpoints' clusters. An empty member that waits to be added has none."""
+        reports = self.facts[self.best].reports if self.facts else ()
+        refused = (one for each in reports for one in each.refused)
+        waiting_ids = {each.member for each in refused if each.matter == Matter.OTHER_NOT_ADDED}
+        return {each.cluster for each in self.facts.values() if each.examiner not in waiting_ids}
 
 
 def examine(access: Access, endpoint: str, *, usage: bool = False) -> Facts:

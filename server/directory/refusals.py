@@ -1,6 +1,6 @@
 """The error that prevents a member from starting."""
 
-from server.remedies import Action, RemediedError, Remedy, Step, When, by_hand, do, mounting
+from server.remedies import Action, RemediedError, Remedy, Step, When, do, mounting
 
 
 class RefusedToStartError(RemediedError):
@@ -11,9 +11,8 @@ class DamagedDirectoryError(RefusedToStartError):
     """A file of the directory has lost content. Beside other voters the member gets it anew."""
 
 
-def after_removal(*, has_tokens: bool = False) -> Remedy:
+def after_removal() -> Remedy:
     """Return what to do about a member that its cluster has removed."""
     add = Step(Action.MEMBER_ADD, detail=", unless the cluster lists its peer URL again")
-    join = by_hand("start it with a new token") if has_tokens else add
-    again = do(Step(Action.EMPTY_DIRECTORY), join, when=When.CHOICE, case="let it join again")
+    again = do(Step(Action.EMPTY_DIRECTORY), add, when=When.CHOICE, case="let it join again")
     return mounting() | do(Step(Action.STOP, detail="for good")) | again

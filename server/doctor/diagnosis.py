@@ -70,7 +70,7 @@ def diagnose(facts: Facts) -> list[Finding]:
         else:
             own = [each for rule in _MEMBER_RULES for each in rule(facts, member, member.vitals)]
         found += [each._replace(member=member.id) for each in own]
-    return worst_first(found)
+    return worst_first(each.fitted(facts.joining) for each in found)
 
 
 def worst_first(findings: Iterable[Finding]) -> list[Finding]:

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, TypeVar, cast, get_args, get_origin, 
 
 from net.store.escaping import printable
 from server.doctor.activity import Activity
+from server.remedies import Joining
 
 T = TypeVar("T")
 
@@ -18,6 +19,8 @@ VOTER: Final = "voter"
 JOINING: Final = "joining"
 MEMBER_CERTIFICATE: Final = "member.crt"
 """In a cluster with tokens; the member renews it."""
+SHARED_CERTIFICATE: Final = "cluster.crt"
+"""In k8s-dqlite's way."""
 OLDER_RELEASE: Final = "it runs an older release"
 
 
@@ -187,6 +190,16 @@ class Facts(NamedTuple):
     """Less while `usage` is being counted."""
     activity: Activity | None = None
     """Comes with `usage`; releases before 0.2.0 have none."""
+    outsiders: tuple[Member, ...] = ()
+    """Members at other endpoints of `trine doctor` that this cluster does not list."""
+
+    @property
+    def joining(self) -> Joining:
+        """How members join, which the certificates of any release show."""
+        files = {one.flag for each in self.reports for one in each.certificates}
+        if MEMBER_CERTIFICATE in files:
+            return Joining.TOKENS
+        return Joining.DQLITE if SHARED_CERTIFICATE in files else Joining.FLAGS
 
     @property
     def reports(self) -> list[Vitals]:
@@ -226,7 +239,12 @@ class Facts(NamedTuple):
 
     def label_of(self, member_id: str) -> str:
         """Return what to call the member with this id."""
-        return next((each.label for each in self.members if each.id == member_id), member_id)
+        return self.name_of(member_id) or member_id
+
+    def name_of(self, member_id: str) -> str:
+        """Return the name of the member with this id; "" if it is unknown."""
+        known = (*self.members, *self.outsiders)
+        return next((each.name for each in known if each.id == member_id), "")
 
 
 def to_json(value: object) -> object:

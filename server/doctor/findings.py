@@ -5,7 +5,7 @@ from typing import Final, Literal, NamedTuple
 from server.doctor.facts import Facts
 from server.doctor.history import RECENT_S
 from server.doctor.wording import span_text
-from server.remedies import Named, Remedy
+from server.remedies import Joining, Named, Remedy
 
 Severity = Literal["critical", "warning", "note"]
 LATELY: Final = f"in the last {span_text(RECENT_S)}"
@@ -24,6 +24,14 @@ class Finding(NamedTuple):
     ways: Remedy | None = None
     """The data that `remedy` was made from. Every finding of Trine has it."""
 
+    def fitted(self, joining: Joining) -> "Finding":
+        """Return it with the remedy for a cluster whose members join in this way."""
+        if self.ways is None:
+            return self
+        return finding(
+            self.severity, self.check, self.problem, self.ways.fitted(joining), self.member
+        )
+
     def to_json(self) -> dict[str, object]:
         """Return it as `trine doctor -w json` prints it."""
         return self._asdict() | {"ways": [] if self.ways is None else self.ways.to_json()}
@@ -37,6 +45,5 @@ def finding(
 
 
 def named(facts: Facts, *ids: str) -> tuple[Named, ...]:
-    """Return the members with these ids, for a step. One of another cluster has no name."""
-    names = {each.id: each.name for each in facts.members}
-    return tuple(Named(each, names.get(each, "")) for each in ids)
+    """Return the members with these ids, for a step. One of another cluster may lack its name."""
+    return tuple(Named(each, facts.name_of(each)) for each in ids)

@@ -18,6 +18,7 @@ from server.remedies import (
     RESTORE,
     RESTORE_STEPS,
     Action,
+    Loss,
     Remedy,
     Step,
     When,
@@ -117,12 +118,15 @@ def histories(facts: Facts) -> Iterator[Finding]:
         for each, side in sorted(sides.items(), key=lambda each: each[1].index)
     )
     alone = [e.id for e in facts.reports if any(o.matter == Matter.BEGAN_ALONE for o in e.refused)]
-    ways = [mounting(named(facts, *alone))] if alone else []
+    # The volume hides what clients have written to the cluster of one.
+    ways = [mounting(named(facts, *alone), Loss.ONLY_THERE)] if alone else []
     ways += _choices(facts, sides, opponents)
+    serves = any(each.serves for each in sides.values())
+    note = "That is not needed if the members that serve have the right data." if serves else ""
     yield finding(
         "critical", "histories",
         f"The cluster has two histories, and each may hold writes that the other lacks: {told}.",
-        reduce(or_, ways) | do(*RESTORE_STEPS, when=When.RESTORE_INCOMPLETE),
+        reduce(or_, ways) | do(*RESTORE_STEPS, when=When.RESTORE_INCOMPLETE, note=note),
     )  # fmt: skip
 
 
@@ -295,10 +299,11 @@ def _choices(
         case = f"keep the history of {facts.label_of(kept)}"
         if sides[kept].serves:
             others = sorted({one for each in allies for one in opponents[each]} - allies)
-            steps: tuple[Step, ...] = (Step(Action.REJOIN, named(facts, *others)),)
+            note = "That also completes a restore which left out only such members."
+            rejoin = Step(Action.REJOIN, named(facts, *others))
+            yield do(rejoin, when=When.CHOICE, case=case, note=note)
         else:
-            steps = recovery_from(named(facts, kept))
-        yield do(*steps, when=When.CHOICE, case=case)
+            yield do(*recovery_from(named(facts, kept)), when=When.CHOICE, case=case)
 
 
 def _refusals(facts: Facts) -> dict[str, str]:

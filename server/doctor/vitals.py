@@ -20,7 +20,7 @@ from server.configuration.memory import memory_use, resident_bytes
 from server.directory.protection import offer_of
 from server.directory.rejoining import folders_with_lost_writes
 from server.directory.repairs import unacknowledged
-from server.doctor.facts import MEMBER_CERTIFICATE, Certificate, Refused, Vitals
+from server.doctor.facts import MEMBER_CERTIFICATE, SHARED_CERTIFICATE, Certificate, Refused, Vitals
 from server.doctor.history import History, Sample
 from server.version import TRINE_BUILD
 
@@ -153,7 +153,7 @@ def certificates(config: Config) -> Iterator[Certificate]:
     if (peer := config.peer_tls) is not None and config.trust is not None:
         flags = {peer.cert_file: MEMBER_CERTIFICATE, peer.trusted_ca_file or "": "ca.crt"}
     elif peer is not None and config.peer_pinned:
-        flags = {peer.cert_file: "cluster.crt"}
+        flags = {peer.cert_file: SHARED_CERTIFICATE}
     for tls, prefix in ((config.client_tls, "--"), (config.peer_tls, "--peer-")):
         if tls is not None:
             flags.setdefault(tls.cert_file, f"{prefix}cert-file")

@@ -46,7 +46,7 @@ from server.process.member_view import ControlServices
 from server.process.monitor import MemberMonitor, MonitorRequests
 from server.process.peering import require_own_directory
 from server.process.platform import OsPlatform, Platform, Running
-from server.process.refusing import log_refusal
+from server.process.refusing import joining_of, log_refusal
 from server.process.reloading import Reloadable, jwt_keys
 from server.process.verifier import Verifier
 from server.remedies import Action, Step, by_hand, do
@@ -90,7 +90,7 @@ async def run_member(config: Config, log: Logger, ground: Platform | None = None
         StoreError,
         OSError,
     ) as refusal:
-        log_refusal(log, refusal)
+        log_refusal(log, config, refusal)
     except Exception as fault:
         # A broken invariant: only a new start recovers from it.
         trace = "".join(traceback.format_exception(fault))
@@ -210,7 +210,7 @@ def _close(config: Config, opened: Opened, handle: MemberHandle, log: Logger) ->
         return EXIT_FAILED
     log.report_left_out()
     if handle.is_removed:
-        remedy = after_removal(has_tokens=config.trust is not None)
+        remedy = after_removal().fitted(joining_of(config))
         log.warn("stopped", remedy=remedy.text, ways=remedy.to_json())
     else:
         log.info("stopped")

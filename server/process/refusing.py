@@ -13,9 +13,11 @@ from net.observe.telemetry import Logger
 from net.store.errors import FileHeld, StoreDamaged, StoreError, StoreMissing
 from net.transport.listen import ListenError
 from net.transport.tls import TlsConfigError
+from server.configuration.config import Config
 from server.remedies import (
     AFTER_DAMAGE,
     Action,
+    Joining,
     RemediedError,
     Remedy,
     Step,
@@ -41,14 +43,21 @@ _BY_KIND: Final[tuple[tuple[tuple[type[Exception], ...], Remedy], ...]] = (
 )
 
 
-def log_refusal(log: Logger, fault: Exception, reason: str = "") -> None:
-    """Log that the member cannot start. `reason` replaces the error's own text."""
-    reason = reason or str(fault)
+def log_refusal(log: Logger, config: Config, fault: Exception, reason: str = "") -> None:
+    """Log that the member cannot start. `reason` replaces the text of an error without a remedy."""
     if isinstance(fault, RemediedError) and fault.remedy is not None:
-        log.fatal("cannot start", reason=reason, ways=fault.remedy.to_json())
+        remedy = fault.remedy.fitted(joining_of(config))
+        log.fatal("cannot start", reason=remedy.after(fault.problem), ways=remedy.to_json())
     else:
-        remedy = remedy_of(fault)
+        reason, remedy = reason or str(fault), remedy_of(fault).fitted(joining_of(config))
         log.fatal("cannot start", reason=reason, remedy=remedy.text, ways=remedy.to_json())
+
+
+def joining_of(config: Config) -> Joining:
+    """Return how members join the cluster of this one."""
+    if config.trust is not None:
+        return Joining.TOKENS
+    return Joining.DQLITE if config.is_dqlites else Joining.FLAGS
 
 
 def remedy_of(fault: BaseException) -> Remedy:

@@ -110,7 +110,7 @@ def _prepare(config: Config, log: Logger, manager: ServiceManager) -> bool:
     try:
         prepare_start(config, log, manager.starting)
     except FAULTS as fault:
-        log_refusal(log, fault, reason_of(fault))
+        log_refusal(log, config, fault, reason_of(fault))
         return False
     return True
 
@@ -125,7 +125,7 @@ def _enrol(config: Config, log: Logger, manager: ServiceManager) -> bool:
     try:
         enrol(config, log, partial(manager.starting, "joining a cluster: asking its members"))
     except (TrustError, JoinError, ListenError, OSError) as fault:
-        log_refusal(log, fault)
+        log_refusal(log, config, fault)
         return False
     return True
 
@@ -146,7 +146,7 @@ def _joined(config: Config, log: Logger, manager: ServiceManager) -> Joined | No
         joined = trio.run(partial(join, config, log, in_thread=ask))
         remember(config.data_dir, joined)
     except (JoinError, OSError) as fault:
-        log_refusal(log, fault)
+        log_refusal(log, config, fault)
         return None
     members = [f"{each.id:x}" for each in joined.members]
     log.info("joined", cluster=f"{joined.cluster_id:x}", member=f"{joined.member_id:x}",

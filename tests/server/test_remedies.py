@@ -4,17 +4,21 @@ import ast
 import json
 import re
 
+import attrs
 import pytest
 
 from net.journal import JournalDamaged
 from net.observe.telemetry import Logger, Sink
 from server.directory.layout import Procedure
+from server.directory.refusals import RefusedToStartError
 from server.process.refusing import log_refusal
 from server.remedies import (
     AFTER_DAMAGE,
     RECOVER,
     RESTORE,
+    START_EMPTY,
     Action,
+    Joining,
     Loss,
     Named,
     Step,
@@ -25,6 +29,7 @@ from server.remedies import (
     from_json,
 )
 from tests.support.command import trine
+from tests.support.configured import configured
 from tests.support.sources import CHECKOUT
 
 REFUSALS = {
@@ -64,6 +69,38 @@ def test_json_gives_back_every_action_under_every_condition(when):
 
     assert from_json(json.loads(json.dumps(remedy.to_json()))) == remedy
     assert "``" not in remedy.text
+
+
+def test_with_tokens_a_member_keeps_its_certificates_or_gets_a_token():
+    assert START_EMPTY.fitted(Joining.TOKENS).text.startswith(
+        "If other members have a quorum, move aside all but `trine-certs` in the data directory of "
+    )
+    assert (
+        "move aside the data directory of the other members, and start them with `--join` and a "
+        "new token from `trine token create NAME --data-dir DIR`."
+    ) in RECOVER.fitted(Joining.TOKENS).text
+
+
+def test_in_dqlites_way_a_member_keeps_the_pair_and_gets_an_init_file():
+    assert (
+        "move aside all but `cluster.crt` and `cluster.key` in the data directory of the other "
+        "members, and let them join. An empty member needs the cluster's pair, and an `init.yaml`"
+    ) in RECOVER.fitted(Joining.DQLITE).text
+
+
+@pytest.mark.parametrize("joining", Joining)
+def test_json_gives_back_a_fitted_remedy_with_the_same_losses(joining):
+    remedy = RECOVER | AFTER_DAMAGE
+    fitted = from_json(json.loads(json.dumps(remedy.fitted(joining).to_json())))
+    assert fitted == remedy.fitted(joining)
+    assert [each.losses for each in fitted.ways] == [each.losses for each in remedy.ways]
+
+
+def test_a_refusal_is_fitted_to_the_cluster_of_the_member():
+    lines, config = [], attrs.evolve(configured(), is_dqlites=True)
+    log_refusal(Logger(Sink(lines.append, int)), config, RefusedToStartError("no", START_EMPTY))
+    told, fitted = json.loads(lines[0]), START_EMPTY.fitted(Joining.DQLITE)
+    assert (from_json(told["ways"]), told["reason"]) == (fitted, fitted.after("no"))
 
 
 def test_a_step_cannot_hide_that_it_loses_writes():
@@ -139,6 +176,7 @@ def test_the_last_line_of_a_refused_start_has_the_remedy(tmp_path):
 
 def test_an_error_of_a_lower_layer_gets_the_remedy_of_its_kind():
     lines = []
-    log_refusal(Logger(Sink(lines.append, int)), JournalDamaged("journal/1", 7, "a wrong checksum"))
+    damage = JournalDamaged("journal/1", 7, "a wrong checksum")
+    log_refusal(Logger(Sink(lines.append, int)), configured(), damage)
     told = json.loads(lines[0])
     assert (from_json(told["ways"]), told["remedy"]) == (AFTER_DAMAGE, AFTER_DAMAGE.text)

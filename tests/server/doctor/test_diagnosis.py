@@ -22,7 +22,7 @@ from server.doctor.facts import (
 )
 from server.doctor.history import DAY_S, History, Sample, sync_p99_ms
 from server.doctor.page import status_page
-from server.remedies import Action, Named, When
+from server.remedies import Action, Loss, Named, When
 from tests.support.browser import Document
 from tests.support.examined import GIB, NOW_S, cluster, member, usage
 from tests.support.sources import CHECKOUT
@@ -331,3 +331,20 @@ def test_no_member_is_stopped_for_its_volume_while_the_quorum_needs_it() -> None
 def test_an_unknown_alarm_is_not_disarmed_together_with_corrupt() -> None:
     facts = cluster(alarms=(Alarm("7", "a"), Alarm("CORRUPT", "b")))
     assert [action for action, _ in ways(facts, "alarm")[0][1]] == [Action.WAIT]
+
+
+@pytest.mark.parametrize(
+    ("file", "words"),
+    [("--cert-file", "trine member add"), ("member.crt", "--join"), ("cluster.crt", "init.yaml")],
+)
+def test_a_member_is_added_in_the_way_of_its_cluster(file: str, words: str) -> None:
+    own = member("a", linked=("b",), certificates=(Certificate(file, 0, 2 * NOW_S),))
+    (found,) = diagnose(cluster(own, member("b", linked=("a",)), silent("c")))
+    assert re.findall(r"trine member add|--join|init\.yaml", found.remedy) == [words]
+
+
+def test_a_volume_that_hides_a_history_says_that_it_loses_writes() -> None:
+    alone = member("c", leader="c", linked=(), refused=(Refused("a", "began-alone", 80, 3),))
+    found = next(each for each in diagnose(cluster(alone)) if each.check == "histories")
+    first = found.ways.ways[0]
+    assert (first.when, first.losses) == (When.VOLUME_EXISTS, (Loss.ONLY_THERE,))
