@@ -160,9 +160,9 @@ class Fleet:
         """Remove a member by its hexadecimal id."""
         self.persist("member", "remove", member_id, *self.access(), done="member not found")
 
-    def wipe(self, machine: Machine) -> None:
+    def wipe(self, machine: Machine, keeps: Sequence[str] = (_CERTS,)) -> None:
         """Give a stopped member an empty volume, with what the manual says that it needs."""
-        machine.empty(keeps=(_CERTS,))
+        machine.empty(keeps=tuple(keeps))
         machine.volume = Volume.LOST
         if self.founding.way is Way.DQLITE:
             self._prepare_dqlite(machine)
@@ -325,6 +325,8 @@ class Fleet:
             process = waiting[0].process
             last = "" if process is None else process.output().strip().rpartition("\n")[2]
             raise BrokenPromise(promise, f"{waiting[0].name} is not ready {when}; it says {last}")
+        if self.members[0].is_old:
+            time.sleep(2 * self.site.patience)  # Release 0.2.0 is ready before its vote counts.
 
     def wait_for(
         self, condition: Callable[[], bool], limit_s: float = WAIT_S_MAX, poll_s: float = POLL_S

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from sim.lives.fleet import Fleet
 from sim.lives.ledger import Ledger
+from sim.lives.life import Way
 from sim.lives.machines import Json, Machine, Volume
 from sim.lives.procedures import Procedures
 from sim.lives.verdicts import BrokenPromise, Promise
@@ -32,6 +33,9 @@ _PASSING: Final = frozenset(
 """Checks of the machine, and of the last 15 minutes. They do not say that a cluster is unwell."""
 _NO_ACTIONS: Final = ("wait", "inspect", "mend-network")
 """Steps with nothing to do for this operator; a life has no partitions."""
+_JOINING: Final = {
+    Way.FLAGS: "flags", Way.GROWN: "flags", Way.TOKENS: "tokens", Way.DQLITE: "dqlite",
+}  # fmt: skip
 
 
 class Slip(Enum):
@@ -61,6 +65,8 @@ class Operator:
         self._ledger = ledger
         self._procedures = procedures
         self.slip: Slip | None = None
+        self.left_out: Machine | None = None
+        """The member that the last restore has left out."""
         self.remedies = 0
         """How many it has followed in this life."""
         self._names: dict[str, Machine] = {}
@@ -103,7 +109,7 @@ class Operator:
                 fleet.wait_for(fleet.are_ready, _LOOK_S)
             else:
                 time.sleep(_LOOK_S)
-        self.slip = None
+        self.slip = self.left_out = None
         self._ledger.settle()
 
     def require_trace(self, machine: Machine) -> None:
@@ -160,7 +166,7 @@ class Operator:
     def _way(self, advice: Advice, has_lasted: bool) -> Json | None:
         """Return the first way whose condition holds and which leaves something to do."""
         for way in advice.ways:
-            if self._holds(way["when"], advice, has_lasted):
+            if self._holds(way["when"], advice, has_lasted) or self._is_wanted(advice, way):
                 self._chosen = None
                 if any(self._is_to_do(advice, step) for step in way["steps"]):
                     return way
@@ -193,6 +199,11 @@ class Operator:
                 return self.slip is Slip.RESTORE_INCOMPLETE
             case _:  # Only a person can judge it, or it is a matter of choice.
                 return False
+
+    def _is_wanted(self, advice: Advice, way: Json) -> bool:
+        """Whether a way gives up only the member that a restore has left out."""
+        step = way["steps"][0]
+        return step["action"] == "rejoin" and self._machines(advice, step) == [self.left_out]
 
     def _is_to_do(self, advice: Advice, step: Json) -> bool:
         match step["action"]:
@@ -268,7 +279,7 @@ class Operator:
                 for named in step["on"]:
                     fleet.remove(named["id"])
                 fleet.members = [e for e in fleet.members if not (e in machines and e.is_gone)]
-            case "member-add":
+            case "member-add" if step.get("joining", "flags") == _JOINING[fleet.founding.way]:
                 self._add(machines)
             case action:
                 for each in machines:
@@ -293,7 +304,7 @@ class Operator:
                 fleet.start(machine)
             case "empty-directory":
                 fleet.stop(machine)
-                fleet.wipe(machine)
+                fleet.wipe(machine, step.get("keeps", ()))
             case "move-away" | "delete":
                 _remove(Path(step["path"]))
             case "put-flags-back" | "correct-setting" | "supply-certificate" | "supply-key":

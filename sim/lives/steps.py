@@ -305,6 +305,7 @@ class Steps:
             self._forget_tls(self._one)
         if is_short or how == "tls_forgotten":
             self._operator.slip = Slip.RESTORE_INCOMPLETE if is_short else None
+            self._operator.left_out = self._one if is_short else None
             for machine in self._all:
                 fleet.start(machine)
             self._watch(seconds=5)
