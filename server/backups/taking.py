@@ -192,7 +192,8 @@ def _save(order: Order, path: str, disk: Disk) -> tuple[BackupFile, Base | None]
 
     made = saving.save_store(order.store, path, inspect, disk=disk)
     ((saved_ms, chain, hashed),) = found
-    backup = BackupFile(order.taken_s, made.revision, order.cluster_id, hashed, made.size_bytes)
+    size_bytes = disk.size_bytes(path)  # Encrypted, it is larger than the snapshot in it.
+    backup = BackupFile(order.taken_s, made.revision, order.cluster_id, hashed, size_bytes)
     timeline, position = parse_timeline(order.timeline), Position(made.revision, made.index)
     return backup, timeline and Base(timeline, position, saved_ms, chain, backup.name)
 

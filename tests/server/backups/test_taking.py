@@ -11,15 +11,19 @@ import pytest
 from attrs import evolve
 
 from net.backup import etcd_buckets
-from net.disk import DiskFull
+from net.disk import DiskFull, RealDisk
+from net.encryption.keys import keys_text
+from net.store.encrypted_disk import EncryptedDisk
+from net.store.store import Store
 from server.backups.taking import Order, store_copy, take
 from server.configuration.backups import Location, Retention
 from server.destinations.destination import Directory, open_destination
 from server.destinations.errors import BackupError
 from tests.support.buckets import CREDENTIALS, mock_s3
 from tests.support.command import Told, trine
+from tests.support.encryption import OLD, keyring
 from tests.support.grown_stores import GrownStore
-from tests.support.stores import filled
+from tests.support.stores import IDENTITY, filled
 
 
 @pytest.fixture
@@ -82,6 +86,14 @@ def test_backups_are_taken_listed_verified_fetched_and_pruned(order, is_bucket, 
     pruned = backup(order, "prune", "--backup-retention=1")
     assert pruned.out == f"Deleted {older}\nKeeping 1 of 2 backups\n"
     assert sorted(name for name, _ in destination.files()) == ["notes.db", newer]
+
+
+def test_an_encrypted_backup_is_reported_with_the_size_of_its_file(order, tmp_path):
+    disk = EncryptedDisk(RealDisk(), keyring(OLD))
+    (data := tmp_path / "encrypted").mkdir()
+    with closing(Store.create(disk, str(data), identity=IDENTITY, vfs=disk.vfs.name)) as store:
+        done = take(evolve(order, store=store.path, keys=keys_text(disk.keyring)))
+    assert open_destination(order.location).files() == [(done.name, done.size_bytes)]
 
 
 def test_the_name_of_a_backup_is_a_stored_format_and_its_file_is_private(order):
