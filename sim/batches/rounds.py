@@ -34,6 +34,7 @@ _NODE: Final = ("core/node", "core/model/", "core/events/", "core/apply/machine"
 _STORED: Final = ("core/mvcc/", "net/event_loop/store_buffer", "net/event_loop/rows")
 _JOBS: Final = ("net/etcd/maintenance", "net/backup/saving", "net/integrity/", "server/encryption/")
 _CHECKED: Final = ("content", "meta", "schema", "foreign")
+_GUARDS: Final = ("protection", "neighbours", "repairs", "done_at_start", "disk_reports")
 _GREETING: Final = tuple(
     f"net/peers/{name}" for name in ("mesh", "connection", "greeter", "hello", "identity")
 )
@@ -91,6 +92,16 @@ PARTS: Final[Mapping[str, Part]] = {
     "joins": Part(0.5, 60, ("server/trust/service", "server/trust/tokens", "server/management/t")),
     "backups": Part(0.5, 110, ("server/backups/scheduler", "server/destinations/claim")),
     "archive": Part(2, 400, ("server/archive/", "server/backups/", "core/mvcc/tail")),
+    "retention": Part(3, 130, ("server/backups/", "server/destinations/")),
+    "snapshots": Part(2.5, 160, ("net/backup/", "server/restore/new_", "server/directory/raising")),
+    "rewinds": Part(2.5, 220, ("server/archive/", "server/restore/sources")),
+    "takeovers": Part(2, 140, ("server/directory/takeover",)),
+    "inspections": Part(1.5, 150, ("server/directory/checking", "server/directory/disaster")),
+    "guards": Part(0.7, 70, tuple(f"server/directory/{name}" for name in _GUARDS)),
+    "conversions": Part(0.8, 50, ("server/directory/encryption", "net/store/conversion")),
+    "rejoins": Part(1.5, 90, ("server/directory/rejoining", "server/directory/s")),
+    "rot": Part(0.3, 40, ("net/integrity/journal_pass", "net/journal/verifying")),
+    "checkpoints": Part(1.3, 250, ("net/store/checkpoint_process",)),
     "segments": Part(0.3, 30, ("server/archive/",)),
 }
 

@@ -26,6 +26,8 @@ FUZZERS: Final = (
     "forms", "api", "limits", "configurations", "sending", "forwards", "scenes",
     "applying", "output",
     "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",
+    "retention", "snapshots", "rewinds", "takeovers", "inspections", "guards", "conversions",
+    "rejoins", "rot", "checkpoints",
     "undo", "batches", "switches",
 )  # fmt: skip
 """The modules in the subpackages of `sim.fuzzers` that simulate a part of a member."""

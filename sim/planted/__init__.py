@@ -30,6 +30,7 @@ from sim.planted.reading import READING
 from sim.planted.replicating import REPLICATING
 from sim.planted.responses import RESPONSES
 from sim.planted.rotting import ROTTING
+from sim.planted.safekeeping import SAFEKEEPING
 from sim.planted.sharing import SHARING
 from sim.planted.small_parts import SMALL_PARTS
 from sim.planted.stalling import STALLING
@@ -43,7 +44,7 @@ _GROUPS: Final = (
     COMPACTING, WATCHING, LEASING, CONVERGING, DURABILITY, LIVENESS,
     ELECTING, REPLICATING, RESPONSES, FORGETTING, IDENTIFYING, FIELDS,
     PERMITTING, SHARING, AUDIT, PARTS, STALLING, ROTTING, RAFT_RULES, SMALL_PARTS,
-    ARCHIVING, BATCHING, LIMITING, UNDOING, SWITCHING,
+    ARCHIVING, BATCHING, LIMITING, UNDOING, SWITCHING, SAFEKEEPING,
 )  # fmt: skip
 
 _TWICE: Final = (

@@ -23,6 +23,8 @@ FEWER = (
     "console",
     "starts",
     "archive",
+    *("retention", "snapshots", "rewinds", "takeovers", "inspections", "guards", "conversions"),
+    *("rejoins", "rot", "checkpoints"),
 )
 COSTLY = ("store", "journal", "watches", "raft", "keys", "quotas", "undo", "users", "requests")
 """A seed of these takes over 0.1 s, so they run all their seeds only with --slow."""
