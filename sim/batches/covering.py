@@ -127,7 +127,7 @@ def cover(
 
 def _claim(folder: Path) -> None:
     """Require that a folder has no measurement of other code, whose lines would be misread."""
-    code = sha256(b"".join((ROOT / path).read_bytes() for path in _paths())).hexdigest()
+    code = sha256(b"".join((ROOT / path).read_bytes() for path in measured_paths())).hexdigest()
     stamp = folder / "code.sha256"
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -140,7 +140,8 @@ def _claim(folder: Path) -> None:
         raise CoverageDataError(f"{folder} has a measurement of other code: name another directory")
 
 
-def _paths() -> list[str]:
+def measured_paths() -> list[str]:
+    """Return the paths of all modules that count."""
     files = (file for package in PACKAGES for file in sorted((ROOT / package).rglob("*.py")))
     paths = (file.relative_to(ROOT).as_posix() for file in files)
     return [path for path in paths if not path.startswith(LEFT_OUT)]
@@ -153,7 +154,7 @@ def _modules_of(folder: Path, scratch: Path) -> list[Module]:
         measured.combine([str(folder)], strict=True, keep=True)
     except CoverageException as error:
         raise CoverageDataError(f"{folder} has no measurement: {error}") from error
-    return [module_of(measured, path) for path in _paths()]
+    return [module_of(measured, path) for path in measured_paths()]
 
 
 def module_of(measured: Coverage, path: str, root: Path = ROOT) -> Module:

@@ -4,6 +4,7 @@
     python -m tests.mutation --changed main --count 10    # only in files changed since a commit
     python -m tests.mutation --only core.node:            # changes whose names begin with this
     python -m tests.mutation --sim-s 50 --tests-s 0       # what a default batch finds in 50 s
+    python -m tests.mutation --group restores             # in a group of `trine sim coverage`
 
 Modules: the core, Raft, the journal, the store and recovery. The checkout is not changed.
 """
@@ -11,13 +12,14 @@ Modules: the core, Raft, the journal, the store and recovery. The checkout is no
 import subprocess
 import sys
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from hashlib import sha256
 from itertools import islice, zip_longest
 from pathlib import Path
 
 import click
 
+from sim.batches import covering
 from tests.mutation.bench import CHECKOUT, UnsoundError
 from tests.mutation.judging import Budget, judge_all
 from tests.mutation.report import append_result, read_results, report_lines, result_of
@@ -39,6 +41,8 @@ EQUIVALENT = Path(__file__).with_name("equivalent.toml")
               help="Number of changes.")  # fmt: skip
 @click.option("--seed", default=0, show_default=True, help="Selects other changes.")
 @click.option("--changed", metavar="BASE", help="Only files changed since this commit.")
+@click.option("--group", "groups", type=click.Choice(list(covering.GROUPS)), multiple=True,
+              help="This code that can lose data, in place of the usual modules.")  # fmt: skip
 @click.option("--only", multiple=True, metavar="NAME",
               help="Only changes whose names begin with this; may be repeated.")  # fmt: skip
 @click.option("--class", "kinds", type=click.Choice(CLASSES), multiple=True,
@@ -58,6 +62,7 @@ def main(
     count: int,
     seed: int,
     changed: str | None,
+    groups: tuple[str, ...],
     only: tuple[str, ...],
     kinds: tuple[str, ...],
     tests_s: float,
@@ -69,7 +74,7 @@ def main(
     out: Path,
 ) -> None:
     """Make small wrong changes, and list those that no test and no seed finds."""
-    paths = modules()
+    paths = modules_of(groups) if groups else modules()
     if changed is not None:
         paths = sorted(changed_since(changed).intersection(paths))
     equivalent = tomllib.loads(EQUIVALENT.read_text(encoding="utf-8"))
@@ -118,11 +123,24 @@ def modules() -> list[str]:
     return [path for path in (*paths, *MODULES) if not path.startswith(LEFT_OUT)]
 
 
+def modules_of(groups: Iterable[str]) -> list[str]:
+    """Return the paths of the modules of some groups of `trine sim coverage`."""
+    beginnings = tuple(path for group in groups for path in covering.GROUPS[group])
+    return [path for path in covering.measured_paths() if path.startswith(beginnings)]
+
+
 def all_changes(paths: Sequence[str]) -> list[Change]:
     """Return every change of some modules."""
-    sources: Mapping[str, bytes] = {path: (CHECKOUT / path).read_bytes() for path in modules()}
-    siblings = siblings_of(sources.values())
-    return [change for path in paths for change in changes_of(path, sources[path], siblings)]
+    found: list[Change] = []
+    usual = modules()
+    # Fields are exchanged within the usual modules, and within the others.
+    for part in (usual, [path for path in modules_of(covering.GROUPS) if path not in usual]):
+        sources: Mapping[str, bytes] = {path: (CHECKOUT / path).read_bytes() for path in part}
+        siblings = siblings_of(sources.values())
+        found += (
+            e for path in part if path in paths for e in changes_of(path, sources[path], siblings)
+        )
+    return found
 
 
 def drawn(changes: Sequence[Change], seed: int) -> list[Change]:

@@ -113,7 +113,8 @@ class Bench:
             *runs, end = _answer(self._simulator)
         found = "".join(f"{each['run']} {each['words']}" for each in runs if each["words"])
         if end["code"]:
-            found = _ENDLESS if end["code"] == -signal.SIGPROF else f"exit code {end['code']}"
+            is_endless = -end["code"] in (signal.SIGPROF, signal.SIGALRM)
+            found = _ENDLESS if is_endless else f"exit code {end['code']}"
         return Verdict(found, end["cpu_s"], len(runs))
 
     def test(self, change: Change, cpu_s: float) -> Verdict:

@@ -29,12 +29,15 @@ from tests.mutation.probes import HITS
 
 ENDLESS_S: Final = 30
 """A run that takes more CPU time ends the process, as it ends a worker of a batch."""
+STUCK_S: Final = 300
+"""So does one that waits for this long: a change can keep threads from waking each other."""
 
 
 def failure_of(run: str) -> str:
     """Perform a run of `default_runs`, and return its first verdict; "" if it is clean."""
     kind, seed = run.split(":")
     signal.setitimer(signal.ITIMER_PROF, ENDLESS_S)
+    signal.alarm(STUCK_S)
     try:
         if kind in FUZZERS:
             broken = fuzz(kind, int(seed)).broken

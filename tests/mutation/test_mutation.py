@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 from attrs import evolve
 
+from sim.batches.covering import GROUPS
 from sim.batches.rounds import PERCENT, runs_of
 from sim.batches.runner import Batch
-from tests.mutation.__main__ import EQUIVALENT, all_changes, drawn, modules
+from tests.mutation.__main__ import EQUIVALENT, all_changes, drawn, modules, modules_of
 from tests.mutation.batch import Surveyed, default_runs, reach_of
 from tests.mutation.bench import CHECKOUT, Bench, UnsoundError, nearest
 from tests.mutation.probes import HITS, probed
@@ -207,5 +208,6 @@ def test_results_are_kept_and_survivors_listed(tmp_path: Path) -> None:
 @pytest.mark.full
 def test_equivalent_changes_have_reasons_and_exist() -> None:
     equivalent = tomllib.loads(EQUIVALENT.read_text(encoding="utf-8"))
-    assert set(equivalent) - {change.name for change in all_changes(modules())} == set()
+    every = modules() + modules_of(GROUPS)
+    assert set(equivalent) - {change.name for change in all_changes(every)} == set()
     assert all(len(reason) > 20 for reason in equivalent.values())
