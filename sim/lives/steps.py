@@ -288,8 +288,10 @@ class Steps:
         fleet.stop(*self._all)
         procedures.go_back_to(backup)
         if how == "at_start":
+            # The same step may come twice in a life, and each value takes effect once.
+            value = f"{backup.source}#{self._ledger.revision}"
             for machine in self._all:
-                machine.flags["restore"] = f"{backup.source}#{self._chance.randrange(1 << 30)}"
+                machine.flags["restore"] = value
                 fleet.start(machine)
             self._operator.slip = Slip.RESTORE_INCOMPLETE
             return
