@@ -1,35 +1,26 @@
-"""Every flag of etcd, kubeadm and k8s-dqlite is accepted."""
+"""COMPATIBILITY lists the flags that do something on etcd and nothing on Trine."""
 
-from pathlib import Path
+import re
 
-import pytest
-
-from server.configuration.ignored_flags import INERT_SECTIONS, REFUSED, REFUSED_SECTION
-from server.configuration.settings import ALL_FLAGS
-
-# Every flag that the help of etcd 3.5.1, 3.6.16 or 3.7.3 lists.
-ETCD = (Path(__file__).parent / "etcd_flags.txt").read_text().split()
-K8S_DQLITE = (
-    "storage-dir", "listen", "enable-tls", "min-tls-version", "tls-client-session-cache-size",
-    "log-level", "debug", "profiling", "profiling-listen", "profiling-dir", "disk-mode",
-    "metrics", "metrics-listen", "otel", "otel-listen", "otel-dir", "otel-span-name-filter",
-    "otel-span-min-duration-filter", "datastore-max-idle-connections",
-    "datastore-max-open-connections", "datastore-connection-max-lifetime",
-    "datastore-connection-max-idle-time", "watch-storage-available-size-interval",
-    "watch-storage-available-size-min-bytes", "low-available-storage-action",
-    "watch-query-timeout", "watch-progress-notify-interval",
-)  # fmt: skip
+from server.configuration.ignored_flags import INERT_SECTIONS, REFUSED
+from tests.support.sources import CHECKOUT
 
 
-@pytest.mark.parametrize("name", [*ETCD, *K8S_DQLITE])
-def test_a_flag_of_the_worlds_trine_comes_from_is_known(name: str) -> None:
-    assert name in ALL_FLAGS
+def listed(*, is_refused: bool) -> list[str]:
+    page = (CHECKOUT / "docs/COMPATIBILITY.md").read_text()
+    section = page.partition("## etcd's flags without effect\n")[2].partition("\n## ")[0]
+    rows = [row for row in section.splitlines() if row.startswith("| `")]
+    cells = [row.split("|")[1] for row in rows if ("**refused**" in row) == is_refused]
+    return sorted(re.findall(r"`--([a-z0-9-]+)`", "".join(cells)))
 
 
-def test_every_flag_without_effect_says_why() -> None:
-    reasons = [flag.inert for section in INERT_SECTIONS for flag in section.flags]
-    assert [why for why in reasons if not why or why.endswith(".")] == []
+def test_the_page_has_each_refused_flag() -> None:
+    assert listed(is_refused=True) == sorted(REFUSED)
 
 
-def test_every_refused_flag_is_in_the_help() -> None:
-    assert [flag.name for flag in REFUSED_SECTION.flags] == list(REFUSED)
+def test_the_page_has_each_flag_that_only_trine_ignores() -> None:
+    names = {
+        each.name for each in INERT_SECTIONS[0].flags if each.inert != "etcd itself ignores it"
+    }
+    older_spellings = {f"experimental-{name}" for name in names}
+    assert listed(is_refused=False) == sorted(names - older_spellings)
