@@ -29,7 +29,7 @@ LEFT_OUT: Final = (
 MAIN_PARTS: Final = ("core", "net/raft", "net/event_loop", "net/journal", "net/peers")
 """The parts that `--at-least` applies to."""
 _BACKUP_FILE: Final = (
-    "bbolt", "etcd_auth", "etcd_buckets", "etcd_members", "etcd_snapshot", "facts", "opening",
+    "bbolt", "etcd_auth", "etcd_buckets", "etcd_snapshot", "facts", "opening",
     "protection", "saving", "snapshot", "source", "trine_source",
 )  # fmt: skip
 """What writes and reads a backup. The rest of `net/backup` reads other programs' directories."""

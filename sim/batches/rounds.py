@@ -94,7 +94,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "archive": Part(2, 400, ("server/archive/", "server/backups/", "core/mvcc/tail")),
     "retention": Part(3, 130, ("server/backups/", "server/destinations/")),
     "snapshots": Part(2.5, 160, ("net/backup/", "server/restore/new_", "server/directory/raising")),
-    "rewinds": Part(2.5, 220, ("server/archive/", "server/restore/sources")),
+    "rewinds": Part(4, 300, ("server/archive/", "server/restore/sources")),
     "takeovers": Part(2, 140, ("server/directory/takeover",)),
     "inspections": Part(1.5, 150, ("server/directory/checking", "server/directory/disaster")),
     "guards": Part(0.7, 70, tuple(f"server/directory/{name}" for name in _GUARDS)),
@@ -102,6 +102,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "rejoins": Part(1.5, 90, ("server/directory/rejoining", "server/directory/s")),
     "rot": Part(0.3, 40, ("net/integrity/journal_pass", "net/journal/verifying")),
     "checkpoints": Part(1.3, 250, ("net/store/checkpoint_process",)),
+    "buckets": Part(0.8, 20, ("net/backup/bbolt", "net/backup/etcd_buckets")),
+    "calls": Part(0.1, 8, ("server/archive/worker",)),
     "segments": Part(0.3, 30, ("server/archive/",)),
 }
 

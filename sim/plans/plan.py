@@ -27,7 +27,7 @@ FUZZERS: Final = (
     "applying", "output",
     "files", "console", "findings", "blocks", "schedules", "disputes", "starts", "quotas", "room",
     "retention", "snapshots", "rewinds", "takeovers", "inspections", "guards", "conversions",
-    "rejoins", "rot", "checkpoints",
+    "rejoins", "rot", "checkpoints", "buckets", "calls",
     "undo", "batches", "switches",
 )  # fmt: skip
 """The modules in the subpackages of `sim.fuzzers` that simulate a part of a member."""

@@ -7,13 +7,14 @@ from collections.abc import Generator, Iterator
 
 from attrs import evolve
 
+from net.backup import etcd_buckets
 from net.backup.protection import Protection
 from net.integrity import journal_pass
 from net.journal import Journal
 from net.journal.layout import Position
 from net.store.checkpoint_process import CheckpointProcess
 from net.store.connection import Database
-from server.archive import reader
+from server.archive import reader, worker
 from server.backups import taking
 from server.directory import checking, opening, raising, rejoining, takeover
 from server.directory.protection import Offer
@@ -57,6 +58,24 @@ def archive_ranges_have_no_end() -> Generator[None]:
         return keys.first <= key
 
     with swapped(reader._Keys, "has", from_the_first_on):
+        yield
+
+
+@found_by("buckets", SAFEKEEPING)
+def backups_lose_their_alarms() -> Generator[None]:
+    """The reader of a backup leaves out the alarms, so a takeover serves data that is corrupt."""
+
+    def none(_database: etcd_buckets.Database) -> list[tuple[int, int]]:
+        return []
+
+    with swapped(etcd_buckets.Database, "_alarms", none):
+        yield
+
+
+@found_by("calls", SAFEKEEPING, budget=5)
+def archive_fills_the_disk() -> Generator[None]:
+    """The archive takes the room that the member and its next backup need."""
+    with swapped(worker, "require_room", _nothing):
         yield
 
 

@@ -25,6 +25,7 @@ from server.backups import succession, taking
 from server.backups.taking import Order, Outcome
 from server.configuration.backups import Location, Retention
 from server.configuration.restoring import LATEST
+from server.destinations import destination
 from server.destinations.catalogue import UNVERIFIED, BackupFile, backups_among
 from server.destinations.destination import UNFINISHED, Directory
 from server.destinations.errors import BackupError
@@ -88,6 +89,10 @@ class RetentionFuzzer(RealFuzzer):
         self.swap(taking, "shutil", disks)
         self.swap(worker, "shutil", disks)
         self.swap(taking, "open_destination", self._open)
+        self._durable: set[object] = set()
+        """Each name, and each file with its size, that was synced."""
+        self.swap(destination, "sync_directory", self._sync_directory)
+        self.swap(destination, "os", SimpleNamespace(**vars(os) | {"fsync": self._sync}))
 
     def opening(self) -> Sequence[Action]:
         return self._back_up, self._add_old
@@ -113,8 +118,8 @@ class RetentionFuzzer(RealFuzzer):
         (self._last,) = (each for each in after if each.name == outcome.name)
         same("number of pruned backups", outcome.pruned_count, len({*before} - {*after}))
         if outcome.pruned_count < _PRUNED_MAX:
-            own = (e for e in after if self._is_one_line or e.cluster_id == self._cluster)
-            same("expired backups", [e.name for e in own if not self._why_kept(e, after)], [])
+            own = [e for e in after if self._is_one_line or e.cluster_id == self._cluster]
+            same("expired backups", [e.name for e in own if not self._why_kept(e, own)], [])
         left = [e for e, size in self._at.files() if size and e.endswith((UNVERIFIED, UNFINISHED))]
         own_left = [e for e in left if f"-{self._cluster:x}-" in e and e not in self._theirs]
         same("remains of earlier attempts", own_left, [])
@@ -207,7 +212,10 @@ class RetentionFuzzer(RealFuzzer):
         new, gone = sorted({*after} - {*before}), sorted({*before} - {*after})
         self.note("new:", [each.name for each in new], "gone:", [each.name for each in gone])
         for each in new:
-            state = self.state_in(self._at.path / each.name)
+            file = self._at.path / each.name
+            parts = {file, file.parent, file.parent.parent, (file.stat().st_ino, each.size_bytes)}
+            assert parts <= self._durable, "a listed backup would not survive a loss of power"
+            state = self.state_in(file)
             same("what a listed backup has", (served(state), state.revision), due)
             same("what its name says", (each.taken_s, each.revision), (self.now_s, due[1]))
         if outcome is not None and not outcome.failure:
@@ -321,6 +329,13 @@ class RetentionFuzzer(RealFuzzer):
 
     def _open(self, _location: Location) -> Directory:
         return self._at
+
+    def _sync_directory(self, path: str) -> None:
+        self._durable |= {*Path(path).iterdir()}
+
+    def _sync(self, descriptor: int) -> None:
+        status = os.fstat(descriptor)
+        self._durable.add((status.st_ino, status.st_size))
 
     def _usage(self, _path: str) -> SimpleNamespace:
         return SimpleNamespace(total=_PLENTY, free=self._free_bytes)

@@ -17,6 +17,7 @@ from net.backup.opening import open_source
 from net.disk import RealDisk
 from server.archive.catalogue import Stretch
 from server.archive.reader import Archive, Change, NotArchivedError
+from server.archive.storage import TOKEN_BYTES
 from server.destinations.errors import BackupError
 from server.restore.sources import Reporter, fetch_point
 from sim.fuzzers.backup.archive import ArchiveFuzzer
@@ -27,7 +28,8 @@ from sim.fuzzers.storage.real_store import own_directory
 
 T = TypeVar("T")
 _RANGES: Final = ((b"a", b""), (b"b", b"c"), (b"b", b"d"), (b"c", b"\0"), (b"\0", b"\0"))
-_QUESTIONS: Final = 8
+_QUESTIONS: Final = 6
+_SPOILED: Final = 4
 _Plain = tuple[bytes, int, int, int, int, bytes | None]
 
 
@@ -42,24 +44,29 @@ class RewindsFuzzer(ArchiveFuzzer):
 
     def actions(self) -> Actions:
         return {
-            self._rest: 7, self._change: 12, self._lease: 4, self._set: 1, self._compact: 2,
-            self._work: 2, self._restart: 0.4, self._put_back: 0.15,
+            self._rest: 7, self._change: 12, self._lease: 4, self._set: 2, self._compact: 2,
+            self._work: 2, self._restart: 0.4, self._put_back: 0.15, self._fail: 1,
+            self._install: 0.2,
         }  # fmt: skip
 
     async def conclude(self) -> None:
-        await self.pass_time(8)
+        await self.pass_time(20)
         for site in dict.fromkeys(self._sites.values()):
             for name in site.backups.contents:
                 site.backups.contents[name] = self._file_of(site, name)
             stretches = [each for each in self._reader(site).stretches() if each.bases]
             for stretch in stretches:
-                self._ask(site, stretch, is_whole=not self._is_harmed)
+                self._ask(site, stretch, is_whole=not (self._is_harmed or site.folder.damaged))
             if stretches:
                 self._ask_for_the_end(self._reader(site))
-                self._spoil(site)
-                self._ask(site, stretches[-1], is_whole=False)
+                self._ask_for_times(site, stretches[-1])
+                for _ in range(_SPOILED):
+                    self._ask_spoiled(site, stretches[-1])
+                self._merge_meanwhile(site, stretches[-1])
 
-    def _ask(self, site: Site, stretch: Stretch, *, is_whole: bool) -> None:
+    def _ask(
+        self, site: Site, stretch: Stretch, *, is_whole: bool, count: int = _QUESTIONS
+    ) -> None:
         first = stretch.bases[0].position.revision
 
         def answered(question: Callable[[Archive, Stretch, int], None]) -> None:
@@ -68,12 +75,22 @@ class RewindsFuzzer(ArchiveFuzzer):
             )
             self.note(question.__name__, "at revision", revision)
             try:
-                question(self._reader(site), stretch, revision)
+                chosen = self.pick("", stretch.timeline.id)
+                archive = Archive(
+                    site.storage, RealDisk(), cluster_id=self.pick(0, 1), timeline_id=chosen
+                )
+                if chosen:
+                    same(
+                        "the chosen timelines",
+                        {e.timeline for e in archive.stretches()} - {stretch.timeline},
+                        set[object](),
+                    )
+                question(archive, stretch, revision)
             except BackupError as fault:
                 if is_whole:
                     raise AssertionError(f"a whole archive refuses: {fault}") from fault
 
-        for _ in range(_QUESTIONS):
+        for _ in range(count):
             answered(self._changes)
             answered(self._state)
         answered(self._restore)
@@ -126,11 +143,16 @@ class RewindsFuzzer(ArchiveFuzzer):
 
     def _ask_for_the_end(self, archive: Archive) -> None:
         stretches = archive.stretches()
+        same(
+            "ids of timelines",
+            len({e.timeline.id for e in stretches}),
+            len({e.timeline for e in stretches}),
+        )
         last = max(each.last for each in stretches)
         try:
-            same("the end of the archive", archive.newest().revision, last)
+            assert archive.newest().revision == last or archive.damage, "it has a later revision"
         except NotArchivedError:
-            assert len(stretches) > 1, "an archive without a gap has no end"
+            assert len(stretches) > 1 or archive.damage, "an archive without a gap has no end"
         beyond: tuple[Callable[[], object], ...] = (
             lambda: archive.point_of(last + 1),
             lambda: archive.revision_at(1000 * self.now_s + 60_000),
@@ -143,17 +165,46 @@ class RewindsFuzzer(ArchiveFuzzer):
                 continue
             raise AssertionError(f"the archive answers for the future: {answer}")
 
-    def _spoil(self, site: Site) -> None:
-        contents = self.pick(site.backups, site.folder, site.folder).contents
-        names = [name for name, content in contents.items() if content]
-        name, how = self.pick(*names), self.pick("lost", "damaged", "exchanged")
+    def _ask_for_times(self, site: Site, stretch: Stretch) -> None:
+        """A time gives no later write, and all that the archive had seen by then."""
+        archive = self._reader(site)
+        is_harmed = self._is_harmed or site.folder.damaged
+        if is_harmed or self._may_have_gaps or len(archive.stretches()) > 1:
+            return
+        headers = [each.header for file in stretch.files for each in site.storage.segments(file)]
+        for mark in (headers[0].start.mark, *(each.end.mark for each in headers)):
+            found = archive.revision_at(mark.time_ms).revision
+            written = max(e.revision for e in self._history if 1000 * e.time_s <= mark.time_ms)
+            assert mark.revision <= found <= written, f"revision {found} is not of its time"
+        elsewhere = Archive(site.storage, RealDisk(), timeline_id="1").stretches()
+        same("stretches of a timeline that there is not", elsewhere, [])
+
+    def _merge_meanwhile(self, site: Site, stretch: Stretch) -> None:
+        """The writer merges files that a reader has listed already."""
+        if len(stretch.files) > 1 and not (self._is_harmed or site.folder.damaged):
+            readers = [self._reader(site) for _ in range(2)]
+            same("two listings", *(each.stretches() for each in readers))
+            site.storage.merge(stretch.files, self.token_hex(TOKEN_BYTES))
+            self._changes(readers[0], stretch, stretch.last)
+            self._state(readers[1], stretch, stretch.last)
+            left = {each.name for each in stretch.files} & site.folder.contents.keys()
+            same("merged files that are left", left, set[str]())
+
+    def _ask_spoiled(self, site: Site, stretch: Stretch) -> None:
+        """Ask while one of the files that have changes, or one backup, is spoiled."""
+        files = [e.name for e in site.storage.listing().files if e.start.revision < e.end.revision]
+        place = site.folder if files and self.odds(0.7) else site.backups
+        names, whole = files if place is site.folder else [*place.contents], dict(place.contents)
+        name, how = self.pick(*names), self.pick("lost", "damaged", "damaged", "exchanged")
         self.note(name, "is", how)
         self._sees_all_leases = False
         if how == "lost":
-            del contents[name]
+            del place.contents[name]
         else:
-            other = contents[self.pick(*names)]
-            contents[name] = self.damaged(contents[name]) if how == "damaged" else other
+            other = whole[self.pick(*names)]
+            place.contents[name] = self.damaged(whole[name]) if how == "damaged" else other
+        self._ask(site, stretch, is_whole=False, count=2)
+        place.contents = whole
 
     def _range(
         self,

@@ -16,8 +16,9 @@ from typing import Any, Final, Literal, NamedTuple
 
 from core.model.incremental import IncrementalJob
 from net.backup import saving, snapshot
+from net.disk import DiskFull
 from net.encryption.keys import keys_text
-from net.store.errors import StoreError
+from net.store.errors import StoreDamaged, StoreError
 from net.store.seal import TRAILER_SIZE, Backup
 from server.directory import layout, raising
 from server.directory.checking import examine, examine_foreign
@@ -70,7 +71,8 @@ class SnapshotsFuzzer(RealFuzzer):
     def actions(self) -> Actions:
         return {
             self._save: 2, self._restore: 5, self._restore_two: 2, self._damage: 3,
-            self._restore_a_copy: 1, self._occupy: 1.5, self._ask_the_impossible: 1.5,
+            self._restore_a_copy: 1, self._occupy: 1.5, self._fail_to_save: 1,
+            self._ask_the_impossible: 1.5,
         }  # fmt: skip
 
     def opening(self) -> Sequence[Action]:
@@ -82,7 +84,8 @@ class SnapshotsFuzzer(RealFuzzer):
     def _save(self) -> None:
         path, is_etcds = self.new_path("snapshot.db"), self.odds(0.7)
         with closing(start(self, self.directory(self._data))) as opened:
-            driver, due = opened.driver, use(self, opened)
+            driver, is_idle = opened.driver, bool(self._saved) and self.odds(0.4)
+            due = served(driver.node.state) if is_idle else use(self, opened)
             driver.flush_now(driver.node.now_ms)
             if is_etcds:
                 steps = saving.save_in_subprocess(driver.store, self.disk, str(path))
@@ -107,10 +110,32 @@ class SnapshotsFuzzer(RealFuzzer):
         assert status.total_keys - len(due.keys) in (0, is_etcds), "status miscounts the keys"
         same("damage in a new snapshot", self._damage_in(path, is_etcds=is_etcds), [])
 
+    def _fail_to_save(self) -> None:
+        """The member learns why its process has failed, and repairs a store that is damaged."""
+        fault = self.pick(DiskFull("snapshot"), StoreDamaged("a page"), OSError("no file"))
+
+        def fail(*_parts: object, **_options: object) -> None:
+            raise fault
+
+        opened = start(self, self.directory(self.copy_of(self._data)))
+        with closing(store := opened.driver.store), swapped(saving, "save_store", fail):
+            try:
+                told: object = IncrementalJob(
+                    saving.save_in_subprocess(store, self.disk, "")
+                ).whole()
+            except (DiskFull, StoreDamaged) as error:
+                told = error
+        opened.driver.journal.close()
+        opened.lock.release()
+        due = saving.SavingFailed if type(fault) is OSError else type(fault)
+        same("what the member is told", type(told).__name__, due.__name__)
+        same("whether it repairs its store", store.damage is not None, due is StoreDamaged)
+
     def _restore(self) -> None:
         saved = self.pick(*self._saved)
         self.now_s += self.pick(0, 3_600)
         shutil.rmtree(self._data)
+        had_note = os.path.exists(raising.note_of(str(self._data)))
         asked = saved.revision + self.pick(1, 10**10)
         options: dict[str, Any] = self.pick(
             {}, {}, {"raise_to": "now"}, {"raise_to": asked}, {"bump_revision": 7}
@@ -132,6 +157,8 @@ class SnapshotsFuzzer(RealFuzzer):
             assert revision > self._seen + _LOST_WRITES, f"the revision goes back to {revision}"
         noted = raising.read_note(str(self._data)).revision
         assert revision >= noted or _ANEW in cautions, "the revision goes back without a caution"
+        is_sure = options.get("raise_to") == "now" or (not options and had_note)
+        assert not (is_sure and cautions), f"a needless caution: {cautions}"
         self._seen = max(self._seen, revision)
 
     def _restore_two(self) -> None:
@@ -141,6 +168,7 @@ class SnapshotsFuzzer(RealFuzzer):
         revision, cautions = self._restored(saved.path, places["a"], "a", _BOTH, raise_to=to)
         is_told = f"--raise-to {revision}" in cautions
         assert is_told or _ANEW in cautions, "no caution says that the revision may go back"
+        assert is_told == (to == "now"), "the other members are not told which revision to take"
         self.now_s += 3_600
         for _ in range(self.pick(1, 2)):
             shutil.rmtree(places["b"], ignore_errors=True)
@@ -156,8 +184,11 @@ class SnapshotsFuzzer(RealFuzzer):
         saved, path = self.pick(*self._saved), self.new_path("damaged.db")
         data = saved.path.read_bytes()
         forms = self.damaged(data), self.damaged(data), b"", b"\x1f\x8b" + data, b"no snapshot"
-        path.write_bytes(self.pick(*forms))
-        self._refuse(path, self.new_path("new"))
+        path.write_bytes(content := self.pick(*forms, data[:-1]))
+        said = self._refuse(path, self.new_path("new"))
+        words = {b"": "empty", forms[3]: "unpack", forms[4]: "another kind", data[:-1]: "again"}
+        if self.keyring is None:
+            assert words.get(content, "") in said, f"the refusal misleads: {said}"
         # Without its end it may be a whole database, which `trine check` takes too.
         if path.stat().st_size == len(data) and self.keyring is None:
             assert self._damage_in(path, is_etcds=saved.is_etcds), "trine check misses the damage"

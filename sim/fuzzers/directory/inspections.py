@@ -65,7 +65,8 @@ class InspectionsFuzzer(RealFuzzer):
         data = self.copy_of(self._stopped)
         file = self.pick(*sorted(data.glob(self.pick("state-*.db", f"*/*{SUFFIX}"))))
         content = bytearray(file.read_bytes())
-        at = self.chance.randrange(len(content.rstrip(b"\0")) or 1)
+        size = len(content.rstrip(b"\0")) or 1
+        at = self.chance.randrange(self.pick(0, max(0, size - 200)), size)
         content[at] ^= 1 << self.chance.randrange(8)
         file.write_bytes(content)
         self.note("a bit flips in", file.name, "at", at)

@@ -13,7 +13,7 @@ from attrs import evolve
 
 from net.observe.telemetry import SILENT
 from server.configuration.clustering import Joined, KnownMember
-from server.directory import layout, rejoining, switch
+from server.directory import layout, rejoining, repairs, switch
 from server.directory.layout import Procedure
 from server.directory.refusals import RefusedToStartError
 from server.directory.rejoining import Phase, Rejoin, Return
@@ -26,6 +26,8 @@ from sim.fuzzers.fuzzer import Actions, Setting, same
 _JOINED: Final = Joined(0xAB, 1, (KnownMember(1, "a", ("http://192.0.2.1:2380",)),))
 _STAMP: Final = layout.stamp_of(0)
 _THEIRS: Final = f"{DATA}/server.crt"
+_UNFINISHED: Final = (f"{DATA}/snapshot-1.tmp", f"{DATA}/{layout.JOIN}{layout.UNFINISHED}")
+_RESERVE_BYTES: Final = 128 << 10
 _REJOINING: Final = Procedure.REJOIN.stage
 
 
@@ -44,7 +46,7 @@ class RejoinsFuzzer(PowerFuzzer):
         return {
             self._rejoin: 5, self._leave: 2, self._finish_old_rejoin: 1,
             self._finish_old_recovery: 2, self._damage_a_record: 1, self._leave_a_stage: 1.5,
-            self._change_the_journal: 0.5,
+            self._change_the_journal: 0.5, self._note_a_repair: 0.7, self._fill_the_disk: 0.7,
         }  # fmt: skip
 
     def perform(self, action: Callable[[], object]) -> None:
@@ -73,12 +75,14 @@ class RejoinsFuzzer(PowerFuzzer):
                 self._abandon()
                 may_lose = has_consent = False
         same("INV-DATA-KEPT: the old data meanwhile", self.served_in(self.copy()), self._old)
+        self.hold(self.files() | dict.fromkeys(_UNFINISHED, b"x"))
         rejoining.mark_complete(self.where, _STAMP)
         self.restart()
         self.interrupt(self._start, 70)
         found = self._start()
         assert found is None or found.phase is not Phase.RECEIVES, "a complete rejoin begins anew"
         self._check_switched(Procedure.REJOIN)
+        same("unfinished files", [each for each in _UNFINISHED if self.disk.exists(each)], [])
         lost = list(rejoining.folders_with_lost_writes(self.disk, DATA))
         same("folders that may have lost writes", lost, [rejoining.ASIDE + _STAMP] * may_lose)
 
@@ -184,6 +188,20 @@ class RejoinsFuzzer(PowerFuzzer):
             switch.commit(self.where, Procedure.RESTORE, _STAMP)
         other = "/wal" if DATA in self.journal else f"{DATA}/{layout.JOURNAL}"
         self._refuse(lambda: settle_at_start(evolve(self.where, journal=other), SILENT))
+
+    def _note_a_repair(self) -> None:
+        repairs.record(self.disk, DATA, repair := self.pick(*repairs.Repair))
+        self.restart()
+        same("traces after a loss of power", repairs.acknowledge(self.disk, DATA), (repair,))
+        self.restart()
+        same("acknowledged traces", repairs.unacknowledged(self.disk, DATA), ())
+
+    def _fill_the_disk(self) -> None:
+        """A member starts on a full disk, with the room of its reserve."""
+        self.hold(self._old_files | {f"{DATA}/{layout.RESERVE}": bytes(_RESERVE_BYTES)})
+        self.disk.faults.capacity_bytes = self.disk.used_bytes
+        same("what it serves on a full disk", self.served_in(self.where), self._old)
+        self.restart()
 
     def _start(self) -> Rejoin | None:
         settle_at_start(self.where, SILENT)
