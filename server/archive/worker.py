@@ -7,6 +7,7 @@ that. Threads suffice, since compression, encryption and I/O release the interpr
 import os
 import shutil
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, Protocol, TypeVar
 
 import trio
@@ -15,8 +16,10 @@ from server.archive.storage import Storage, open_storage
 from server.configuration.backups import Location
 from server.configuration.memory import size_text
 from server.destinations.errors import BackupError
+from server.destinations.progress import LISTENER
 
 CALL_S_MAX: Final = 60.0
+"""A call fails after so long without progress."""
 THREADS_MAX: Final = 4
 """With so many calls hanging, the next one waits for one of them."""
 REOPEN_S: Final = 300.0
@@ -50,10 +53,19 @@ class Threads:
     async def run(self, work: Callable[[Storage], T]) -> T:
         if trio.current_time() >= self._reopen_s:
             self._storage, self._reopen_s = None, trio.current_time() + REOPEN_S
+        patience, token = trio.move_on_after(CALL_S_MAX), trio.lowlevel.current_trio_token()
+
+        def extend() -> None:
+            patience.relative_deadline = CALL_S_MAX
+
+        def progressed() -> None:
+            with suppress(trio.RunFinishedError):  # A call that was left behind outlives the run.
+                token.run_sync_soon(extend, idempotent=True)
+
         try:
-            with trio.move_on_after(CALL_S_MAX):
+            with patience:
                 return await trio.to_thread.run_sync(
-                    self._call, work, abandon_on_cancel=True, limiter=self._limiter
+                    self._call, work, progressed, abandon_on_cancel=True, limiter=self._limiter
                 )
             raise BackupError(f"{self._location.path} has not answered for {CALL_S_MAX:.0f} s")
         except (BackupError, OSError):
@@ -70,7 +82,8 @@ class Threads:
 
         return await self.run(with_room)
 
-    def _call(self, work: Callable[[Storage], T]) -> T:
+    def _call(self, work: Callable[[Storage], T], progressed: Callable[[], None]) -> T:
+        LISTENER.set(progressed)  # trio gives each call a context of its own.
         try:
             storage = self._storage = self._storage or open_storage(self._location)
             return work(storage)

@@ -21,7 +21,14 @@ _JOIN_TOKEN = "trine1.e"
 
 
 SECRET_FLAGS = frozenset(
-    {"join", "encryption-key-command", "discovery-password", "discovery-proxy", "discovery-token"}
+    {
+        "backup-s3-proxy",
+        "join",
+        "encryption-key-command",
+        "discovery-password",
+        "discovery-proxy",
+        "discovery-token",
+    }
 )
 """Their values may hold credentials, and appear in no message and not in /debug/vars."""
 

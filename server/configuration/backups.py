@@ -21,9 +21,12 @@ S3_FLAGS: Final = (
     "backup-s3-credentials-file",
     "backup-s3-ca-file",
     "backup-s3-bucket-lookup",
+    "backup-s3-sts-endpoint",
+    "backup-s3-proxy",
 )
 _BUCKET: Final = re.compile(r"s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[^/]+)*/?")
 _ENDPOINT: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?/?")
+_PROXY: Final = re.compile(r"https?://([^\s/?#@\[\]]+@)?" + _ENDPOINT.pattern.partition("//")[2])
 CHANGES_MS_MIN, CHANGES_MS_MAX = 1_000, 3_600_000
 _DAY_S: Final = 86_400
 
@@ -39,6 +42,10 @@ class Location:
     ca_file: str = ""
     bucket_lookup: str = ""
     """Where requests name the bucket: "dns" (in the host name), "path", or "auto"."""
+    sts_endpoint: str = ""
+    """The token service that exchanges a web identity for credentials."""
+    proxy: str = field(default="", repr=False)
+    """The URL of an HTTP proxy. It may contain a password."""
 
     @property
     def is_bucket(self) -> bool:
@@ -139,6 +146,18 @@ def _check_bucket(read: Reader, location: Location) -> None:
         read.fault(
             "--backup-s3-endpoint: give the URL of the store, without user or path, such as "
             "https://s3.eu-west-1.amazonaws.com."
+        )
+    if location.sts_endpoint and not _ENDPOINT.fullmatch(location.sts_endpoint):
+        read.fault(
+            "--backup-s3-sts-endpoint: give the URL of the token service, without user or path, "
+            "such as https://sts.eu-west-1.amazonaws.com."
+        )
+    elif location.sts_endpoint and location.credentials_file:
+        read.wrong("backup-s3-sts-endpoint", "give it or --backup-s3-credentials-file, not both")
+    if location.proxy and not _PROXY.fullmatch(location.proxy):
+        read.fault(
+            "--backup-s3-proxy: write http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, with "
+            "special characters of the password percent-encoded."
         )
     if location.bucket_lookup not in ("", "auto", "dns", "path"):
         read.wrong("backup-s3-bucket-lookup", "give auto, dns or path")

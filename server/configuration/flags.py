@@ -382,6 +382,21 @@ _BACKUPS: Final = Section(
             "Authorities of the store's certificate; if empty, those of this machine.",
             is_native=True,
         ),
+        Flag(
+            "backup-s3-sts-endpoint",
+            "text",
+            "",
+            "URL of the token service (STS) that gives credentials for the web identity in "
+            "AWS_WEB_IDENTITY_TOKEN_FILE and the role in AWS_ROLE_ARN.",
+            is_native=True,
+        ),
+        Flag(
+            "backup-s3-proxy",
+            "text",
+            "",
+            "URL of an HTTP proxy for the store and the token service; if empty, none is used.",
+            is_native=True,
+        ),
     ),
 )
 

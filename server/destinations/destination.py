@@ -14,6 +14,7 @@ from typing import Final, Protocol
 from server.configuration.atomic_files import sync_directory
 from server.configuration.backups import Location
 from server.destinations.catalogue import UNVERIFIED, parse_name
+from server.destinations.progress import report_progress
 
 _PIECE_BYTES: Final = 1 << 20
 UNFINISHED: Final = ".part"
@@ -100,6 +101,7 @@ class Directory:
     def read(self, name: str) -> Iterator[bytes]:
         with (self._path / name).open("rb") as file:
             while piece := file.read(_PIECE_BYTES):
+                report_progress()
                 yield piece
 
     def delete(self, name: str) -> None:

@@ -1,32 +1,46 @@
 """Backups in a bucket of an S3-compatible store.
 
-Rule: it connects to the configured store and to nothing else. Credentials come from a file or from
-the environment, never from a metadata service, and no error shows them.
+Rule: it connects to the configured store, proxy and token service (STS), and to nothing else.
+Credentials come from a file, the environment or that service, never from a metadata service, and no
+error shows them. A transfer fails when it makes no progress, however long it takes.
 """
 
 import configparser
 import os
 import re
+import socket
 import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from io import BytesIO
 from typing import Any, Final
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 from xml.etree.ElementTree import ParseError
 
 import urllib3
 from minio import Minio
-from minio.credentials.providers import EnvAWSProvider, Provider, StaticProvider
+from minio.credentials.providers import (
+    EnvAWSProvider,
+    Provider,
+    StaticProvider,
+    WebIdentityProvider,
+)
 from minio.error import InvalidResponseError, MinioException, S3Error
 
 from server.configuration.backups import S3_SCHEME, Location
 from server.configuration.text_file import TextFileError, read_text
 from server.destinations.errors import BackupError
+from server.destinations.progress import report_progress
 
-_PIECE_BYTES: Final = 1 << 20
+_PIECE_BYTES: Final = 64 << 10
 _PART_BYTES: Final = 64 << 20
 _TIMEOUT: Final = urllib3.Timeout(connect=10, read=120)
+"""urllib3 sends each piece of a body under the first, and reads each under the second."""
+_SOCKET_OPTIONS: Final = [
+    (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
+    # Else the kernel takes megabytes at once, and then nothing for as long as it sends a third.
+    (socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, 32 << 10),
+]
 _REPEATS: Final = 3
 _BACKOFF_S: Final = 0.2
 _RETRIES: Final = urllib3.Retry(
@@ -38,6 +52,7 @@ _RETRIES: Final = urllib3.Retry(
     raise_on_status=False,  # The last answer has the store's own words.
 )
 _ERROR: Final = re.compile(rb"\s*(<\?xml[^>]*>)?\s*<Error[ >]")
+_CODE: Final = re.compile(rb"<Code>(\w{1,64})</Code>")
 _ADVICE: Final = {
     "NoSuchBucket": "; create the bucket",
     "AccessDenied": "; allow these credentials s3:ListBucket, GetObject, PutObject, DeleteObject "
@@ -60,14 +75,13 @@ class Bucket:
         self._bucket, _, folder = location.path.removeprefix(S3_SCHEME).rstrip("/").partition("/")
         self._prefix = f"{folder}/" if folder else ""
         endpoint = urlsplit(location.endpoint)
-        http = _Pool(timeout=_TIMEOUT, retries=_RETRIES, ca_certs=location.ca_file or None)
         with self._errors():
             self._client = Minio(
                 endpoint=endpoint.netloc,
                 secure=endpoint.scheme == "https",
                 region=location.region or None,
-                credentials=_credentials(location.credentials_file),
-                http_client=http,
+                credentials=_credentials(location),
+                http_client=_Pool(location),
             )
         if location.bucket_lookup == "dns":
             self._client.enable_virtual_style_endpoint()  # type: ignore[no-untyped-call]  # minio's
@@ -103,18 +117,20 @@ class Bucket:
             )
 
     def read(self, name: str) -> Iterator[bytes]:
-        key, offset = self._prefix + name, 0
+        key, offset, repeats = self._prefix + name, 0, 0
         with self._errors():
-            for repeats_left in range(_REPEATS, -1, -1):
+            while True:
                 try:
                     with self._client.get_object(self._bucket, key, offset=offset) as response:
                         for piece in response.stream(_PIECE_BYTES):
-                            offset += len(piece)
+                            offset, repeats = offset + len(piece), 0
+                            report_progress()
                             yield piece
                     return
                 except (urllib3.exceptions.ProtocolError, urllib3.exceptions.ReadTimeoutError):
-                    if not repeats_left:
+                    if repeats == _REPEATS:
                         raise
+                    repeats += 1
 
     def delete(self, name: str) -> None:
         with self._errors():
@@ -134,6 +150,8 @@ class Bucket:
             check = "--backup-s3-ca-file" if is_tls else "the store and --backup-s3-endpoint"
             if is_tls and re.search("WRONG_VERSION_NUMBER|RECORD_LAYER_FAILURE", str(cause)):
                 check = "--backup-s3-endpoint: the store seems to speak http://"
+            if isinstance(fault.reason, urllib3.exceptions.ProxyError):
+                check = "the proxy and --backup-s3-proxy"
             raise BackupError(f"cannot reach {self._where}: {cause}; check {check}") from fault
         except (InvalidResponseError, ParseError) as fault:
             raise BackupError(
@@ -143,15 +161,29 @@ class Bucket:
             raise BackupError(f"{self._where}: {fault}") from fault
 
 
+class _Body(BytesIO):
+    """A body that urllib3 sends in pieces. Bytes it would send whole, under one timeout."""
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        report_progress()
+        return super().read(size)
+
+
 class _Pool(urllib3.PoolManager):
     """Repeats a request whose error came inside a 200, as at the end of a multipart upload."""
+
+    def __init__(self, location: Location) -> None:
+        super().__init__()
+        self._route = _route(location)
 
     def urlopen(  # type: ignore[override]  # as in urllib3 itself
         self, method: str, url: str, redirect: bool = False, **named: Any
     ) -> urllib3.BaseHTTPResponse:
-        attempt = 0
+        attempt, content = 0, named.pop("body", None)
         while True:
-            response = super().urlopen(method, url, redirect=redirect, **named)
+            body = _Body(content) if isinstance(content, bytes) and content else content
+            response = self._route.urlopen(method, url, redirect=redirect, body=body, **named)
+            report_progress()
             if method != "POST" or response.status != 200 or not _ERROR.match(response.data):
                 return response
             if attempt == _REPEATS:
@@ -161,24 +193,92 @@ class _Pool(urllib3.PoolManager):
             attempt += 1
 
 
+class _TokenService(urllib3.PoolManager):
+    """Moves minio's query into the body: errors and the logs of proxies would show its token."""
+
+    def __init__(self, location: Location) -> None:
+        super().__init__()
+        self._route = _route(location)
+
+    def urlopen(  # type: ignore[override]  # as in urllib3 itself
+        self, method: str, url: str, redirect: bool = False, **_: Any
+    ) -> urllib3.BaseHTTPResponse:
+        endpoint, _mark, query = url.partition("?")
+        headers = {"Content-Type": "application/x-www-form-urlencoded"}
+        try:
+            response = self._route.urlopen(
+                method, endpoint, redirect=redirect, body=query, headers=headers
+            )
+        except urllib3.exceptions.MaxRetryError as fault:
+            raise BackupError(
+                f"cannot reach {endpoint}: {fault.reason}; check --backup-s3-sts-endpoint"
+            ) from fault
+        if response.status != 200 or b"<SessionToken>" not in response.data:
+            code = _CODE.search(response.data)
+            raise BackupError(
+                f"{endpoint} gives no credentials for the web identity: "
+                f"{code[1].decode() if code else f'HTTP status {response.status}'}; check "
+                "--backup-s3-sts-endpoint, AWS_ROLE_ARN, and that the role trusts this identity"
+            )
+        return response
+
+
+def _route(location: Location) -> urllib3.PoolManager:
+    """Return connections that go directly, or through the location's proxy."""
+    options: dict[str, Any] = {
+        "timeout": _TIMEOUT,
+        "retries": _RETRIES,
+        "ca_certs": location.ca_file or None,
+        "socket_options": _SOCKET_OPTIONS,
+    }
+    if not location.proxy:
+        return urllib3.PoolManager(**options)
+    proxy = urlsplit(location.proxy)
+    login, _, address = proxy.netloc.rpartition("@")
+    headers = urllib3.make_headers(proxy_basic_auth=unquote(login, "latin-1") or None)
+    return urllib3.ProxyManager(f"{proxy.scheme}://{address}", proxy_headers=headers, **options)
+
+
 def _first_of(fault: S3Error) -> S3Error:
     """Return the error of an upload itself, if aborting the upload has failed too."""
     return fault.__context__ if isinstance(fault.__context__, S3Error) else fault
 
 
-def _credentials(path: str) -> Provider:
-    """Return the credentials in a file, or without one in the environment. Raises BackupError."""
-    if path:
-        return _file_credentials(path)
+def _credentials(location: Location) -> Provider:
+    """Return those of a file, of a web identity, or else of the environment. Raises BackupError."""
+    if location.credentials_file:
+        return _file_credentials(location.credentials_file)
+    if location.sts_endpoint:
+        return WebIdentityProvider(
+            jwt_provider_func=_web_identity,
+            sts_endpoint=location.sts_endpoint,
+            role_arn=os.environ.get("AWS_ROLE_ARN"),
+            role_session_name=os.environ.get("AWS_ROLE_SESSION_NAME") or "trine",
+            http_client=_TokenService(location),
+        )
     provider = EnvAWSProvider()
     try:
         provider.retrieve()
     except ValueError:
         raise BackupError(
             "no credentials for S3: give --backup-s3-credentials-file, or set "
-            "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+            "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a web identity give "
+            "--backup-s3-sts-endpoint"
         ) from None
     return provider
+
+
+def _web_identity() -> dict[str, str]:
+    """Read the token anew, since kubelet replaces it before it expires. Raises BackupError."""
+    path = os.environ.get("AWS_WEB_IDENTITY_TOKEN_FILE")
+    if not path:
+        raise BackupError(
+            "--backup-s3-sts-endpoint needs a web identity: set AWS_WEB_IDENTITY_TOKEN_FILE"
+        )
+    try:
+        return {"id_token": read_text(path).strip()}
+    except (OSError, TextFileError) as fault:
+        raise BackupError(f"cannot read the web identity for S3 in {path}") from fault
 
 
 def _file_credentials(path: str) -> Provider:
