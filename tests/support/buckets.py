@@ -14,21 +14,21 @@ CREDENTIALS = "[default]\naws_access_key_id = made-up\naws_secret_access_key = m
 
 
 @contextmanager
-def mock_s3(authority=None):
+def mock_s3(authority=None, host="127.0.0.1"):
     """Yield the endpoint of `s3://bucket`; with an authority it speaks TLS."""
     (port,) = free_ports(1)
-    command = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
+    command = [sys.executable, "-m", "moto.server", "-H", host, "-p", str(port)]
     environment = {"AWS_EC2_METADATA_DISABLED": "true"}
-    endpoint, context = f"http://127.0.0.1:{port}", None
+    endpoint, context = f"http://{host}:{port}", None
     if authority is not None:
-        files = authority.issue("s3", "127.0.0.1")
+        files = authority.issue("s3", host)
         command += ["-c", files.cert_file, "-k", files.key_file]
-        endpoint = f"https://127.0.0.1:{port}"
+        endpoint = f"https://{host}:{port}"
         context = ssl.create_default_context(cafile=authority.ca_file)
 
     def is_listening():
         with socket.socket() as sock:
-            return sock.connect_ex(("127.0.0.1", port)) == 0
+            return sock.connect_ex((host, port)) == 0
 
     with subprocess.Popen(command, env=environment, stderr=subprocess.DEVNULL) as server:
         try:

@@ -5,11 +5,14 @@ The node has no add-ons, and an upgrade goes to the version of Kubernetes that a
 
 import json
 import re
+from pathlib import Path
 
 from server.version import TRINE_VERSION
 from tests.install.guest.disk import ADDRESS, INSIDE, KUBERNETES
 from tests.install.guest.steps import RELEASE_CHECK, step
 from tests.install.machines import blocks
+from tests.support.charts import build_chart
+from tests.support.programs import HELM
 from tests.support.sources import CHECKOUT
 
 pytestmark = RELEASE_CHECK
@@ -63,6 +66,28 @@ def test_a_pod_runs_and_trine_passes_its_probes(guest):
     guest.run("kubectl -n kube-system wait pod etcd-a --for condition=Ready --timeout 60s")
     assert etcd_pod(guest)["status"]["containerStatuses"][0]["restartCount"] == 0
     guest.run("kubectl create configmap before")
+
+
+@step(begins="with-pod")
+def test_helm_installs_the_chart_under_the_restricted_profile(guest, tmp_path):
+    """Not run yet. One member, since the node has no DNS."""
+    volume = {
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "chart"},
+        "spec": {"capacity": {"storage": "8Gi"}, "accessModes": ["ReadWriteOnce"],
+                 "hostPath": {"path": "/srv/chart"}},
+    }  # fmt: skip
+    guest.send("/root", HELM.path(), Path(build_chart(tmp_path)))
+    guest.run("install -d -o 65532 -g 65532 /srv/chart")
+    guest.run(f"echo '{json.dumps(volume)}' | kubectl create -f -")
+    guest.run("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted")
+    guest.run(
+        "/root/helm --kubeconfig /etc/kubernetes/admin.conf install trine /root/trine-chart.tgz "
+        "--set replicas=1,resources.requests.cpu=10m,resources.requests.memory=128Mi "
+        "--wait --timeout 10m"
+    )
+    pod = json.loads(guest.run("kubectl get pod trine-0 -o json"))
+    (status,) = pod["status"]["containerStatuses"]
+    assert (status["ready"], status["restartCount"]) == (True, 0)
 
 
 @step(begins="with-pod", leaves="examined")
