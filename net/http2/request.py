@@ -175,7 +175,13 @@ def _judged(
 
 
 def _malformed(fields: Sequence[Field]) -> Malformed | None:
-    """Return why RFC 9113 section 8 forbids these fields, or None."""
+    """Return why RFC 9113 section 8 forbids these fields, or None.
+
+    As in grpc-go, a gRPC call needs no scheme, and may have HTTP/1.1's fields about the connection,
+    except `connection` itself: a proxy or a client's metadata can bring them.
+    """
+    content_type = next((value for name, value in fields if name == b"content-type"), b"")
+    is_call = content_type.startswith(b"application/grpc")
     pseudo: set[bytes] = set()
     regular = False
     for name, value in fields:
@@ -189,9 +195,10 @@ def _malformed(fields: Sequence[Field]) -> Malformed | None:
             regular = True
         if not _VALUE(value):
             return Malformed("header value")
-        if name in _OF_CONNECTION or (name == b"te" and value != b"trailers"):
+        is_of_connection = name in _OF_CONNECTION or (name == b"te" and value != b"trailers")
+        if name == b"connection" or (is_of_connection and not is_call):
             return Malformed("header of the connection")
-    if not {b":method", b":scheme", b":path"} <= pseudo:
+    if not {b":method", b":path"} <= pseudo or not (is_call or b":scheme" in pseudo):
         return Malformed("pseudo header missing")
     return None
 

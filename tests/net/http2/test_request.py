@@ -129,8 +129,9 @@ def well_formed(*extra: bytes) -> bytes:
         well_formed(literal(b"token", b"a\nb")),
         well_formed(literal(b"token", b"a\0b")),
         well_formed(literal(b"connection", b"close")),
-        well_formed(literal(b"transfer-encoding", b"chunked")),
-        well_formed(literal(b"te", b"gzip")),
+        block(content_type=b"text/html") + literal(b"transfer-encoding", b"chunked"),
+        block(content_type=b"text/html") + literal(b"te", b"gzip"),
+        literal(b":method", b"GET") + literal(b":path", b"/health"),
         literal(b":method", b"POST") + literal(b":scheme", b"http"),
         b"",
     ],
@@ -138,6 +139,17 @@ def well_formed(*extra: bytes) -> bytes:
 def test_a_request_that_is_not_http_is_malformed(encoded: bytes) -> None:
     asked, _ = reader().request(encoded)
     assert isinstance(asked, Malformed)
+
+
+@pytest.mark.parametrize(
+    "name", [b"te", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"]
+)
+def test_a_call_may_have_the_fields_that_etcd_lets_pass(name: bytes) -> None:
+    without_scheme = [(b":method", b"POST"), (b":path", RANGE), (b":authority", b"etcd")]
+    fields = [*without_scheme, (b"content-type", b"application/grpc"), (name, b"x")]
+    asked, _ = reader().request(b"".join(literal(*field) for field in fields))
+    assert isinstance(asked, Head)
+    assert asked.headers == dict(fields)
 
 
 @pytest.mark.parametrize(
