@@ -388,7 +388,7 @@ _WORDING: Final = {
 """An action that is missing here runs its command on the machine of a member."""
 _ADDING: Final = {
     Joining.TOKENS: (
-        "start {who} with `--join` and a new token from {command}",
+        "start {who} with `--join` and a new token, which {command} prints on a running member",
         "trine token create NAME --data-dir DIR",
     ),
     Joining.DQLITE: ("let {who} join", ""),

@@ -77,7 +77,7 @@ def test_with_tokens_a_member_keeps_its_certificates_or_gets_a_token():
     )
     assert (
         "move aside the data directory of the other members, and start them with `--join` and a "
-        "new token from `trine token create NAME --data-dir DIR`."
+        "new token, which `trine token create NAME --data-dir DIR` prints on a running member."
     ) in RECOVER.fitted(Joining.TOKENS).text
 
 
