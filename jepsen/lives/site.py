@@ -12,8 +12,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
 from itertools import count
 from pathlib import Path
 from typing import Final
@@ -23,7 +23,7 @@ from attrs import frozen
 from jepsen.environment.cluster import ClusterError
 from jepsen.environment.ports import free_ports
 from jepsen.environment.process import Process
-from jepsen.environment.registry import Registry
+from jepsen.environment.registry import Registry, end, started
 from jepsen.environment.servers import HERE, environment
 from sim.lives.life import Life
 from sim.lives.playing import Played, play
@@ -192,7 +192,22 @@ class _Member:
         self._process.signal(signal.SIGTERM)
 
     def kill(self) -> None:
+        """Kill its children too, as systemd does: one that saves a backup would go on writing."""
+        if not self._process.is_up():
+            return
+        self._process.signal(signal.SIGSTOP)
+        children = {each: started(each) for each in _children_of(self._process.pid)}
         self._process.kill()
+        for pid, began in children.items():
+            if why := end(pid, began):
+                raise ClusterError(why)
+
+
+def _children_of(pid: int) -> Iterator[int]:
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with suppress(OSError):  # That process has ended meanwhile.
+            if f"\nPPid:\t{pid}\n" in Path("/proc", name, "status").read_text(encoding="latin-1"):
+                yield int(name)
 
 
 def _sockets(folder: str, names: list[str]) -> list[str]:

@@ -4,11 +4,15 @@ import os
 import re
 import subprocess
 import sys
+import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
+from jepsen.environment.registry import started
+from jepsen.lives.site import RealSite, Setup
 from jepsen.main import jepsen
 from tests.released.checkout import PREVIOUS, lay_out
 from tests.support.sources import CHECKOUT
@@ -62,6 +66,16 @@ def test_a_life_finds_a_planted_bug_and_leaves_its_files_but_no_process(tmp_path
     root = re.search(r"/life-\w+/", (kept / "logs" / "000-a.log").read_text())
     assert root is not None
     assert [each for each in os.listdir("/proc") if root[0].encode() in command_of(each)] == []
+
+
+def test_a_kill_also_ends_the_children_of_a_member(tmp_path: Path) -> None:
+    trine = program(tmp_path / "trine", "sleep 600 & echo $!; wait")
+    with closing(RealSite(Setup(out=tmp_path, last_release=Path(trine)), tmp_path)) as site:
+        member = site.serve(site.address(0), [], is_old=True)
+        while not member.output().endswith("\n"):
+            time.sleep(0.01)
+        member.kill()
+        assert (member.code(), started(int(member.output()))) == (-9, "")
 
 
 def command_of(pid: str) -> bytes:
