@@ -90,9 +90,13 @@ class Listener:
     plain_url: ListenUrl | None = None
     """If a listener with TLS also serves clients without it: their URL."""
 
+    def has_its_file(self) -> bool:
+        """Whether its path leads to the socket file that was bound here."""
+        return self.file is not None and _identity(self.url.path) == self.file
+
     def close(self) -> None:
         """Stop listening; remove the socket file if it is still the one that was bound here."""
-        if self.file is not None and _identity(self.url.path) == self.file:
+        if self.has_its_file():
             # On a failing disk the file stays, and the next start replaces it. An error raised
             # here would hide the one that stopped the member.
             with contextlib.suppress(OSError):
@@ -240,7 +244,7 @@ def _remove_stale(url: ListenUrl) -> None:
     if not stat.S_ISSOCK(mode):
         raise ListenError(f"cannot listen on {url}: {url.path} exists and is not a socket")
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
-        probe.settimeout(1.0)
+        probe.setblocking(False)  # A running member asks too, and must not wait.
         try:
             probe.connect(url.path)
         except (ConnectionRefusedError, FileNotFoundError):

@@ -348,6 +348,14 @@ class EpollSockets:
         self._meet(link)
         return link
 
+    def exchange(self, old: Listener, new: Listener) -> None:
+        """Close a listener, and accept from another instead. Its connections stay open."""
+        del self._listeners[old.sock.fileno()]
+        self._epoll.unregister(old.sock.fileno())
+        old.close()
+        self._listeners[new.sock.fileno()] = new
+        self._epoll.register(new.sock.fileno(), select.EPOLLIN)
+
     def stop_accepting(self) -> None:
         for handle, listener in self._listeners.items():
             self._epoll.unregister(handle)

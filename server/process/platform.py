@@ -42,6 +42,7 @@ from net.transport.listen import (
     shared_ports,
 )
 from net.transport.reactor import Reactor
+from net.transport.socket_files import SocketFiles
 from net.transport.sockets import EpollSockets, Sockets
 from net.transport.syncer import HelperJobs, password_thread, threads
 from net.transport.tls import (
@@ -59,7 +60,7 @@ from server.configuration.logs import Outputs
 from server.directory.neighbours import bar_etcd, guard_against_kubeadm
 from server.directory.opening import Directory, Opened, open_member
 from server.directory.protection import offer_of
-from server.http.control import listen_control
+from server.http.control import control_url, listen_control
 from server.process.monitor import MemberMonitor
 from server.process.peering import (
     dialling_tls,
@@ -199,6 +200,7 @@ class OsPlatform:
         self._reactor: Reactor | None = None
         self._urls: Sequence[str] = ()
         self._socket_files: Sequence[str] = ()
+        self._kept_files = SocketFiles((), self._exchange, SILENT)
         self._encrypted: Directory | None = None
 
     def listen(self, config: Config, log: Logger, boundary: Boundary = NO_BOUNDARY) -> Sockets:
@@ -219,7 +221,14 @@ class OsPlatform:
         self._sockets = EpollSockets(
             listeners, log, handshake_timeout_s=handshake_s, boundary=boundary
         )
+        # Not the control socket: if the data directory is renamed, its path is another member's.
+        kept = [each for each in listeners if each.url != control_url(config)]
+        self._kept_files = SocketFiles(kept, self._exchange, log)
         return self._sockets
+
+    def _exchange(self, old: Listener, new: Listener) -> None:
+        assert self._sockets is not None, "INV-PORT-STARTED"
+        self._sockets.exchange(old, new)
 
     def _forget_last_run(self) -> None:
         """Free the data of a member that restarts in this process, before it loads any again.
@@ -346,7 +355,7 @@ class OsPlatform:
         await nursery.start(_obey_signals, running, self._manager, reloader, log)
         make = running.make_monitor
         monitor = None if make is None else make(lambda: running.stop(GRACE_MS))
-        nursery.start_soon(_each_second, monitor, log)
+        nursery.start_soon(_each_second, monitor, self._kept_files, log)
         readiness = Readiness(
             running.opened.driver, running.handle, log, self._manager,
             urls=self._urls, wake=reactor.wake, now_ms=self.now_ms,
@@ -421,8 +430,8 @@ async def _obey_signals(
                 running.reactor.stop(0)
 
 
-async def _each_second(monitor: MemberMonitor | None, log: Logger) -> None:
-    """Collect young objects, and give the monitor its tick in the same wake-up.
+async def _each_second(monitor: MemberMonitor | None, files: SocketFiles, log: Logger) -> None:
+    """Collect young objects; in the same wake-up look at the socket files, and tick the monitor.
 
     Stored data is never cyclic, yet a full collection would walk all of it (85 to 177 ms at 1M
     keys). So the older generations are never collected: every second the surviving objects are
@@ -435,6 +444,7 @@ async def _each_second(monitor: MemberMonitor | None, log: Logger) -> None:
         gc.collect(0)
         gc.freeze()
         log.report_left_out()
+        files.look()
         if monitor is not None:
             monitor.tick()
 
