@@ -67,6 +67,8 @@ class SocketDialler:
     wake: Callable[[], None] = field(kw_only=True)
     """Makes the owner call `deliver` soon. The threads of the attempts call it."""
     timeout_s: float = field(default=DIAL_S_MAX, kw_only=True)
+    is_automatic: bool = field(default=False, kw_only=True)
+    """Whether `context` accepts any certificate."""
     _finished: deque[Callable[[], None]] = field(factory=deque[Callable[[], None]], init=False)
     _lock: threading.Lock = field(factory=threading.Lock, init=False)
     _is_closed: bool = field(default=False, init=False)
@@ -135,6 +137,7 @@ class SocketDialler:
             is_secure=is_secure,
             common_name=names.common_name,
             names=names.all,
+            is_automatic=is_secure and self.is_automatic,
         )
         return OpenSocket(sock, info, self.adopt)
 

@@ -8,7 +8,8 @@ member's name is sufficient. etcd requires less of a member that connects to thi
 (`checkCertSAN` in client/pkg/transport/listener_tls.go), and so does `may_connect_as`.
 
 If all members share one pinned key pair, the certificate proves the cluster and no member. A
-connection without TLS proves nothing, so by default it must be on loopback.
+connection without TLS proves nothing, so by default it must be on loopback. One with automatic
+certificates proves nothing either.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,7 +23,7 @@ from net.transport.listen import PeerInfo
 def speaks_for(info: PeerInfo, member: int, contacts: Mapping[int, Contact]) -> bool:
     """Whether the other end's certificate names this member."""
     contact = contacts.get(member)
-    if not info.is_secure or contact is None:
+    if not info.is_certified or contact is None:
         return True
     if info.common_name and info.common_name == contact.name:
         return True

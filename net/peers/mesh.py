@@ -697,7 +697,7 @@ class Mesh:
             self._refused_by_stranger(self.greeter, connection, contact)
         says_removed = connection.refusal is Refusal.REMOVED_MEMBER and is_certain
         counts = says_removed and self._removal.reported(
-            member, was_started=bool(contact.name), is_certified=connection.info.is_secure
+            member, was_started=bool(contact.name), is_certified=connection.info.is_certified
         )
         if not counts:
             self._removal.withdrawn(member)

@@ -245,4 +245,5 @@ def admitted(
         names=names.all,
         key=listener.tls.judged_key(names),
         issuer_keys=tuple(map(key_fingerprint, names.chain[1:])),
+        is_automatic=listener.tls.is_automatic,
     )

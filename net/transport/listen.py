@@ -119,6 +119,13 @@ class PeerInfo:
     """The fingerprint of its key, if a trust store has admitted that."""
     issuer_keys: tuple[str, ...] = ()
     """The fingerprints of the keys of the authorities that it sent with its certificate."""
+    is_automatic: bool = False
+    """Whether its TLS has automatic certificates."""
+
+    @property
+    def is_certified(self) -> bool:
+        """Whether a certificate says who is at the other end of a connection between members."""
+        return self.is_secure and not self.is_automatic
 
 
 def parse_listen_url(text: str) -> ListenUrl:

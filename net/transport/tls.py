@@ -88,6 +88,8 @@ class TlsOptions:
     """Whether a connection without any certificate is accepted, as `Role.GUEST`."""
     authority_remedy: str = attrs.field(default=_AUTHORITY_REMEDY, kw_only=True, eq=False)
     """What the log advises if no authority in `trusted_ca_file` is valid."""
+    is_automatic: bool = attrs.field(default=False, kw_only=True)
+    """Whether the member signs its certificate itself: it encrypts, and proves no identity."""
 
     @property
     def judges_clients(self) -> bool:
@@ -209,6 +211,11 @@ class ServerTls:
             return "the certificate has no allowed host name"
         return None if options.judge is None else options.judge(names)
 
+    @property
+    def is_automatic(self) -> bool:
+        """Whether this listener's certificate proves no identity."""
+        return self._options.is_automatic
+
     def is_guest(self, names: CertificateNames) -> bool:
         """Whether a client showed no certificate, and may stay as a guest."""
         return self._options.admits_guests and not names.fingerprint
@@ -225,6 +232,8 @@ class ServerTls:
             fields = {"file": file}
             if file != self._options.cert_file:
                 fields["remedy"] = f"if the clock is right, {self._options.authority_remedy}"
+            elif self._options.is_automatic:
+                fields["remedy"] = "if the clock is right, restart the member: it makes a new one"
             if now_s >= validity.ends_s:
                 self._log.warn("a certificate has expired: connections with it fail; renew it",
                                **fields, expired=_date(validity.ends_s))  # fmt: skip
@@ -384,10 +393,15 @@ def dialling_context(options: TlsOptions, pair: tuple[str, str] | None = None) -
     `pair` is the certificate and key to present, by default those of the listener. The caller must
     check the names: a member is identified by its certificate, not by its address. Raises
     TlsConfigError. Each call reads the files again, so they may change at any time.
+
+    With automatic certificates it shows none and accepts any, so it reads no file.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.minimum_version = ssl.TLSVersion.TLSv1_3
+    if options.is_automatic:
+        context.verify_mode = ssl.CERT_NONE
+        return context
     cert_file, key_file = pair or (options.cert_file, options.key_file)
     _load_pair(context, cert_file, key_file)
     _require_clients(context, options.trusted_ca_file)

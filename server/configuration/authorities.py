@@ -17,7 +17,7 @@ def shares_authority(config: Config, shown_keys: Iterable[str] = ()) -> bool:
     client, peer = config.client_tls, config.peer_tls
     if client is None or peer is None or not client.client_cert_required:
         return False
-    if config.peer_pinned or config.trust is not None:
+    if config.peer_pinned or peer.is_automatic or config.trust is not None:
         return False
     if peer.allowed_common_names or peer.allowed_hostnames:
         return False

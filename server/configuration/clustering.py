@@ -4,9 +4,10 @@ Rule: errors in `--initial-cluster` are collected apart, in `founding_faults`, b
 read that list only while there is no data: a later start must not fail because the list is
 outdated. Errors begin with etcd's text where etcd has one, and then say what to write.
 
-Connections between members use mutual TLS. Plain URLs are allowed on this machine (loopback or a
-socket file), and elsewhere only with `--peer-plaintext`. Otherwise a single member starts with its
-peer port closed, and a member of a larger cluster does not start.
+Connections between members use mutual TLS, unless `--peer-auto-tls` asks for less. Plain URLs are
+allowed on this machine (loopback or a socket file), and elsewhere only with `--peer-plaintext`.
+Otherwise a single member starts with its peer port closed, and a member of a larger cluster does
+not start.
 """
 
 from __future__ import annotations
@@ -96,13 +97,13 @@ class Peering(TypedDict):
     has_library_decide: bool
 
 
-def peering(read: Reader, name: str) -> tuple[Peering, tuple[Notice, ...]]:
+def peering(read: Reader, name: str, data_dir: str = "") -> tuple[Peering, tuple[Notice, ...]]:
     """Return the settings about other members, and notices for the log."""
     advertise = read.urls("initial-advertise-peer-urls")
     members, founding_faults = _initial_cluster(read, name, advertise)
     is_existing = read.text("initial-cluster-state") == "existing"
     asked = read.listen_urls("listen-peer-urls", is_tcp_tls=bool(read.text("peer-cert-file")))
-    tls = peer_tls(read, asked)
+    tls = peer_tls(read, asked, data_dir)
     has_peers = is_existing or len(members) > 1
     listen, notices = _peer_port(read, asked, tls, has_peers=has_peers)
     heartbeat_ms, election_ms = _pace(read)
@@ -252,14 +253,11 @@ def _peer_port(
             usable.append(url)
             continue
         if url.is_secure:
-            # A missing certificate was reported already, except with --peer-auto-tls.
-            why = "certificates are not generated; give --peer-cert-file, --peer-key-file and " \
-                "--peer-trusted-ca-file"  # fmt: skip
-        else:
-            secure = attrs.evolve(url, scheme="https")
-            why = f"members on other machines are reached by TLS only; write {secure} and give " \
-                "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file; or, on a network " \
-                "that only members reach, --peer-plaintext"  # fmt: skip
+            continue  # The missing certificate was reported already.
+        secure = attrs.evolve(url, scheme="https")
+        why = f"members on other machines are reached by TLS only; write {secure} and give " \
+            "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file; or, on a network " \
+            "that only members reach, --peer-plaintext"  # fmt: skip
         if has_peers:
             read.wrong("listen-peer-urls", f"{url}: {why}")
         else:

@@ -34,7 +34,12 @@ from server.configuration.parsing import Reader, value_of
 from server.configuration.quotas import Quotas, quotas
 from server.configuration.restoring import RestoreSetting, restore_setting
 from server.configuration.settings import Notice, Settings, flag_of
-from server.configuration.transport import cipher_notices, client_tls
+from server.configuration.transport import (
+    automatic_notices,
+    cipher_notices,
+    client_tls,
+    self_signed_years,
+)
 from server.configuration.urls import UrlError, is_everywhere, listening
 from server.directory import layout
 from server.remedies import CORRECT_SETTING, Refusal, Remedy
@@ -110,6 +115,7 @@ class Config:
     listen_metrics: tuple[ListenUrl, ...]
     advertise_client: tuple[str, ...]
     client_tls: TlsOptions | None
+    self_signed_years: int = 1
     listen_peer: tuple[ListenUrl, ...]
     """URLs to listen on for members: TLS, or plain on this machine; may be empty."""
     listen_peer_given: bool
@@ -187,6 +193,11 @@ class Config:
     notices: tuple[Notice, ...]
 
     @property
+    def has_automatic_peer_tls(self) -> bool:
+        """Whether members encrypt their connections, and accept any certificate."""
+        return self.peer_tls is not None and self.peer_tls.is_automatic
+
+    @property
     def raft_engine(self) -> str:
         """The value of `--raft-engine`."""
         return "pysyncobj" if self.has_library_decide else "own"
@@ -200,13 +211,12 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
     """
     read = Reader(settings, resolve=resolve)
     _check_refused(read)
-    name = _name(read)
-    data_dir = _data_dir(read, name)
+    data_dir = _data_dir(read, name := _name(read))
     listen_client, listen_http = _client_listeners(read), _listeners(read, _HTTP_URLS)
     listen_metrics, metrics_extensive = _metrics(read)
     everywhere = (*listen_client, *listen_http, *listen_metrics)
     _check_distinct(read, everywhere, shared_ports(listen_client).values())
-    clustering, peer_notices = peering(read, name)
+    clustering, peer_notices = peering(read, name, data_dir)
     config = Config(
         name=name,
         data_dir=data_dir,
@@ -215,7 +225,8 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         listen_http=listen_http,
         listen_metrics=listen_metrics,
         advertise_client=_advertised(read, listen_client, host),
-        client_tls=client_tls(read, everywhere),
+        client_tls=client_tls(read, everywhere, data_dir),
+        self_signed_years=self_signed_years(read),
         **clustering,
         quota_bytes=read.number("quota-backend-bytes", least=-_INT64_MOST, most=_INT64_MOST),
         quotas=quotas(read),
@@ -281,7 +292,7 @@ def _check_refused(read: Reader) -> None:
 
 
 def _notices(settings: Settings, read: Reader, listen: Sequence[ListenUrl]) -> tuple[Notice, ...]:
-    tls = (*_tls_notices(read, listen), *cipher_notices(read))
+    tls = (*_tls_notices(read, listen), *cipher_notices(read), *automatic_notices(read))
     return (*settings.notices, *_inert_notices(settings), *tls)
 
 

@@ -443,6 +443,18 @@ _SECURITY: Final = Section(
         Flag("cert-file", "text", "", "TLS certificate of this member for clients (PEM)."),
         Flag("key-file", "text", "", "Private key of --cert-file (PEM)."),
         Flag(
+            "auto-tls",
+            "bool",
+            "false",
+            "Without --cert-file, make a self-signed certificate. It proves no identity.",
+        ),
+        Flag(
+            "self-signed-cert-validity",
+            "number",
+            "1",
+            "Years for which a certificate of --auto-tls or --peer-auto-tls is valid.",
+        ),
+        Flag(
             "client-cert-auth",
             "bool",
             "false",
@@ -632,6 +644,13 @@ _CLUSTER: Final = Section(
             "peer-cert-file", "text", "", "TLS certificate of this member for other members (PEM)."
         ),
         Flag("peer-key-file", "text", "", "Private key of --peer-cert-file (PEM)."),
+        Flag(
+            "peer-auto-tls",
+            "bool",
+            "false",
+            "Without --peer-cert-file, make a self-signed certificate and accept any. Anyone who "
+            "reaches the peer port can then pass for a member.",
+        ),
         Flag(
             "peer-client-cert-auth",
             "bool",

@@ -168,8 +168,8 @@ def _files(config: Config) -> Iterator[str | Refusal]:
 def _tls_files(prefix: str, tls: TlsOptions) -> Iterator[Refusal]:
     crl_flag = "client-crl-file" if not prefix else "peer-crl-file"
     named = (
-        (f"{prefix}cert-file", tls.cert_file),
-        (f"{prefix}key-file", tls.key_file),
+        (f"{prefix}cert-file", None if tls.is_automatic else tls.cert_file),
+        (f"{prefix}key-file", None if tls.is_automatic else tls.key_file),
         (f"{prefix}trusted-ca-file", tls.trusted_ca_file),
         (crl_flag, tls.crl_file),
     )

@@ -6,8 +6,9 @@ read.
 
 from __future__ import annotations
 
+import os.path
 import ssl
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from net.transport.listen import ListenUrl
@@ -15,22 +16,60 @@ from net.transport.tls import TlsOptions
 from server.configuration.ciphers import BROKEN_NAMES, OPENSSL_NAMES, TLS13_NAMES
 from server.configuration.parsing import Reader
 from server.configuration.settings import Notice
+from server.directory import layout
 
 _TLS_VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
+_YEARS_MOST: Final = 1000
+_CHECKS_OF_PEERS: Final = (
+    "peer-client-cert-auth", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn",
+    "peer-cert-allowed-hostname", "peer-client-cert-file",
+)  # fmt: skip
 
 
-def client_tls(read: Reader, endpoints: Sequence[ListenUrl]) -> TlsOptions | None:
+def client_tls(
+    read: Reader, endpoints: Sequence[ListenUrl], data_dir: str = ""
+) -> TlsOptions | None:
     """Return the TLS options of listeners for clients; None without a certificate."""
     has_tls = any(endpoint.is_secure for endpoint in endpoints)
-    return _tls(read, prefix="", crl="client-crl-file", has_tls=has_tls)
+    made = _fixtures(data_dir, "client") if has_tls and _is_automatic(read, "") else None
+    return _tls(read, prefix="", crl="client-crl-file", has_tls=has_tls, made=made)
 
 
-def peer_tls(read: Reader, endpoints: Sequence[ListenUrl]) -> TlsOptions | None:
+def peer_tls(read: Reader, endpoints: Sequence[ListenUrl], data_dir: str = "") -> TlsOptions | None:
     """Return the TLS options between members; None without a certificate."""
+    if _is_automatic(read, "peer-"):
+        # Also without an https listener: other members may have one.
+        return TlsOptions(*_fixtures(data_dir, "peer"), is_automatic=True)
     has_tls = any(endpoint.is_secure for endpoint in endpoints)
-    if has_tls and read.truth("peer-auto-tls"):
-        return None
     return _tls(read, prefix="peer-", crl="peer-crl-file", has_tls=has_tls)
+
+
+def self_signed_years(read: Reader) -> int:
+    """Return for how long automatic certificates are valid. As in etcd, only they check it."""
+    if not (_is_automatic(read, "") or _is_automatic(read, "peer-")):
+        return 1
+    return read.number("self-signed-cert-validity", least=1, most=_YEARS_MOST)
+
+
+def automatic_notices(read: Reader) -> Iterator[Notice]:
+    """Yield a warning for each flag for automatic certificates, and for what it turns off."""
+    for prefix, others in (("", "clients"), ("peer-", "members")):
+        flag = f"--{prefix}auto-tls"
+        if _is_automatic(read, prefix):
+            yield Notice(
+                f"automatic certificates encrypt, but prove no identity to {others}",
+                {"setting": flag, "instead": f"--{prefix}cert-file, or trine certs"},
+            )
+        elif read.truth(f"{prefix}auto-tls"):
+            yield Notice("this setting has no effect: a certificate is given", {"setting": flag})
+    if _is_automatic(read, "peer-"):
+        for setting in filter(None, map(read.given, _CHECKS_OF_PEERS)):
+            if setting.text not in ("", "false"):
+                yield Notice(
+                    "this setting has no effect with --peer-auto-tls, as in etcd: members are not "
+                    "authenticated",
+                    {"setting": setting.origin},
+                )
 
 
 def dial_pair(read: Reader) -> tuple[str, str] | None:
@@ -45,8 +84,21 @@ def dial_pair(read: Reader) -> tuple[str, str] | None:
     return (cert_file, key_file) if cert_file else None
 
 
-def _tls(read: Reader, *, prefix: str, crl: str, has_tls: bool) -> TlsOptions | None:
-    cert_file, key_file = read.text(f"{prefix}cert-file"), read.text(f"{prefix}key-file")
+def _is_automatic(read: Reader, prefix: str) -> bool:
+    is_given = read.text(f"{prefix}cert-file") or read.text(f"{prefix}key-file")
+    return read.truth(f"{prefix}auto-tls") and not is_given
+
+
+def _fixtures(data_dir: str, port: str) -> tuple[str, str]:
+    """Return where etcd keeps an automatic certificate and its key: a takeover keeps both."""
+    folder = os.path.join(data_dir, layout.FIXTURES, port)
+    return os.path.join(folder, "cert.pem"), os.path.join(folder, "key.pem")
+
+
+def _tls(
+    read: Reader, *, prefix: str, crl: str, has_tls: bool, made: tuple[str, str] | None = None
+) -> TlsOptions | None:
+    cert_file, key_file = made or (read.text(f"{prefix}cert-file"), read.text(f"{prefix}key-file"))
     trusted_ca_file = read.text(f"{prefix}trusted-ca-file") or None
     must_show = read.truth(f"{prefix}client-cert-auth")
     versions, ciphers = _versions(read), _ciphers(read)
@@ -73,6 +125,7 @@ def _tls(read: Reader, *, prefix: str, crl: str, has_tls: bool) -> TlsOptions | 
         min_version=versions[0],
         max_version=versions[1],
         ciphers=ciphers,
+        is_automatic=made is not None,
     )
 
 

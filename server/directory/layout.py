@@ -29,6 +29,7 @@ DONE_AT_START: Final = "done-at-start"
 DQLITE_CLUSTER: Final = "cluster.yaml"
 DQLITE_INFO: Final = "info.yaml"
 ETCD_PROXY: Final = "proxy"
+FIXTURES: Final = "fixtures"
 JOIN: Final = "join"
 LOCK: Final = "LOCK"
 MOVING: Final = "moving"
@@ -119,6 +120,7 @@ ROLES: Final[Mapping[str, Role]] = {
     CONTROL_POINTER: Role.FIXED,
     CONTROL_SOCKET: Role.FIXED,
     ETCD_PROXY: Role.FIXED,
+    FIXTURES: Role.FIXED,
     JOURNAL: Role.FIXED,
     LOCK: Role.FIXED,
     LOST_AND_FOUND: Role.FIXED,

@@ -156,7 +156,8 @@ def certificates(config: Config) -> Iterator[Certificate]:
         flags = {peer.cert_file: SHARED_CERTIFICATE}
     for tls, prefix in ((config.client_tls, "--"), (config.peer_tls, "--peer-")):
         if tls is not None:
-            flags.setdefault(tls.cert_file, f"{prefix}cert-file")
+            if not tls.is_automatic:
+                flags.setdefault(tls.cert_file, f"{prefix}cert-file")
             if tls.trusted_ca_file:
                 flags.setdefault(tls.trusted_ca_file, f"{prefix}trusted-ca-file")
     if config.peer_dial_pair is not None:

@@ -304,7 +304,7 @@ class Control:
         A certificate that all members share proves that, and without TLS there is no proof. An
         authority may also have signed certificates of clients, and of removed members.
         """
-        if peer.role is not Role.PEER or not peer.is_secure or self._config.peer_pinned:
+        if peer.role is not Role.PEER or not peer.is_certified or self._config.peer_pinned:
             return True
         contacts = {
             each.id: Contact(each.id, each.name, each.peer_urls) for each in self._member.members()

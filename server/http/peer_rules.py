@@ -1,8 +1,8 @@
 """What the HTTP routes of the peer port refuse, beyond the check of a member's certificate.
 
-Rule: the peer port is no way around the client port. Without TLS it cannot tell who calls, so it
-answers SQL only to a caller who could read all keys on the client port without credentials. Each
-refusal says what to do instead.
+Rule: the peer port is no way around the client port. Without TLS, or with automatic certificates,
+it cannot tell who calls, so it answers SQL only to a caller who could read all keys on the client
+port without credentials. Each refusal says what to do instead.
 """
 
 from collections.abc import Iterable
@@ -34,7 +34,7 @@ def page_refusal(
     if request.header(b"origin") is not None:
         sentence = "the peer port answers no web pages: send the request without an Origin header"
         return fault(sentence, HTTPStatus.FORBIDDEN)
-    if config.access.refusal(request, is_secure=peer.is_secure) is None:
+    if config.access.refusal(request, is_secure=peer.is_certified) is None:
         return None
     host = _host_of("//" + (request.header(b"host") or b"").decode("latin-1"))
     if is_address(host) or (host and host in {"localhost", *map(_host_of, peer_urls)}):
@@ -45,7 +45,7 @@ def page_refusal(
 
 def sql_refusal(peer: PeerInfo, config: Config, *, has_users: bool) -> str | None:
     """Return why a caller that counts as a member gets no SQL; None if it does."""
-    if peer.is_secure:
+    if peer.is_certified:
         if has_users and shares_authority(config, peer.issuer_keys):
             return (
                 f"{_USERS}, and the certificate may be a client's, since one authority signs "
@@ -55,9 +55,10 @@ def sql_refusal(peer: PeerInfo, config: Config, *, has_users: bool) -> str | Non
     guard = _USERS if has_users else _guard_of_clients(peer, config)
     if guard is None:
         return None
+    needed = "certificates of an authority" if peer.is_automatic else "TLS"
     return (
-        f"{guard}, so a peer port without TLS answers no SQL: {_ON_THE_MACHINE}, or give the peer "
-        "port TLS"
+        f"{guard}, so {_port(peer)} answers no SQL: {_ON_THE_MACHINE}, or give the peer port "
+        f"{needed}"
     )
 
 
@@ -67,23 +68,28 @@ def change_refusal(peer: PeerInfo, config: Config, *, has_users: bool) -> str | 
     A caller that adds a member gets all data. Only users restrict a cluster whose operator has
     chosen plain connections between members: there this is how members join.
     """
-    if peer.is_secure:
+    if peer.is_certified:
         return None
     is_chosen = config.peer_plaintext or config.is_dqlites
     guard = _USERS if has_users else None if is_chosen else _guard_of_clients(peer, config)
     if guard is None:
         return None
     return (
-        f"{guard}, so a peer port without TLS changes no members: use trine member, or trine "
+        f"{guard}, so {_port(peer)} changes no members: use trine member, or trine "
         f"move-leader on the client port, or {_ON_THE_MACHINE}"
     )
+
+
+def _port(peer: PeerInfo) -> str:
+    return f"a peer port {'with automatic certificates' if peer.is_automatic else 'without TLS'}"
 
 
 def _guard_of_clients(peer: PeerInfo, config: Config) -> str | None:
     """Return what keeps this caller from the client port, apart from users; None if nothing."""
     # Without --peer-plaintext a plain peer port listens on this machine alone.
     is_by_file = peer.url.startswith("unix")
-    is_here = not config.peer_plaintext or is_by_file or is_loopback(_host_of(f"//{peer.address}"))
+    is_open = config.peer_plaintext or peer.is_automatic
+    is_here = not is_open or is_by_file or is_loopback(_host_of(f"//{peer.address}"))
     # A socket file has permissions of its own, which a caller by TCP has not shown.
     reached = [
         url

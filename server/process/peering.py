@@ -243,6 +243,7 @@ def socket_dialler(
         adopt,
         config.peer_plaintext,
         wake=wake,
+        is_automatic=config.has_automatic_peer_tls,
         timeout_s=stretched_ms(int(DIAL_S_MAX * 1000), config.election_ms) / 1000,
     )
 
@@ -297,7 +298,7 @@ def peers_over(
 
 def _judge(options: TlsOptions | None) -> Callable[[CertificateNames], str | None]:
     """Return the check for the certificate of a member that was dialled: an error, or None."""
-    if options is None:
+    if options is None or options.is_automatic:
         return lambda names: None
     # The listener for members uses the same files, and logs what is wrong with them.
     tls = ServerTls(options, SILENT, alpn=())

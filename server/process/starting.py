@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import platform
 import socket
+import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -84,6 +85,8 @@ def run_logged(
         return 1
     if config.trust is not None and not _enrol(config, log, manager):
         return 1
+    if not _self_sign(config, log):
+        return 1
     has_data = is_begun(config.data_dir) or is_for_takeover(config.data_dir)
     is_new = config.initial_cluster_existing and not has_data
     if is_new or os.path.exists(os.path.join(config.data_dir, JOIN)):
@@ -125,6 +128,20 @@ def _enrol(config: Config, log: Logger, manager: ServiceManager) -> bool:
     try:
         enrol(config, log, partial(manager.starting, "joining a cluster: asking its members"))
     except (TrustError, JoinError, ListenError, OSError) as fault:
+        log_refusal(log, config, fault)
+        return False
+    return True
+
+
+def _self_sign(config: Config, log: Logger) -> bool:
+    """Make the automatic certificates, if any are missing; return whether the member can start."""
+    if not any(tls and tls.is_automatic for tls in (config.client_tls, config.peer_tls)):
+        return True
+    from server.trust.automatic import make_certificates
+
+    try:
+        make_certificates(config, time.time(), log)
+    except OSError as fault:
         log_refusal(log, config, fault)
         return False
     return True

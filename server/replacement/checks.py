@@ -20,7 +20,7 @@ from net.observe.excerpts import excerpt
 from net.observe.telemetry import SILENT
 from net.store.escaping import printable_bytes
 from net.transport.listen import ListenError, ListenUrl, listen
-from net.transport.tls import ServerTls, TlsConfigError
+from net.transport.tls import ServerTls, TlsConfigError, TlsOptions
 from server.configuration.config import Config
 from server.configuration.logs import unwritable_files
 from server.configuration.memory import memory_limit, needed_bytes, size_text
@@ -200,18 +200,28 @@ def _tls_stays(old: Predecessor, new: Successor, _charge: Charge) -> Iterator[Fi
 def _certificates_work(old: Predecessor, new: Successor, _charge: Charge) -> Iterator[Finding]:
     config = new.config
     try:
-        if config.peer_tls is not None:
-            ServerTls(config.peer_tls, SILENT)
-        tls = None if config.client_tls is None else ServerTls(config.client_tls, SILENT)
+        _loaded(config.peer_tls)
+        tls = _loaded(config.client_tls)
     except TlsConfigError as fault:
         yield Finding(str(fault), is_fault=True)
         return
+    if tls is None and config.client_tls is not None:
+        yield Finding(
+            "--auto-tls makes a new certificate: clients that verify the source's will refuse it"
+        )
     if tls is None or old.client is None:
         return
     secure = [url for url in config.listen_client if url.is_secure and not url.path]
     for url in filter(_is_secure, old.reached_at):
         if _listeners_at(url, secure) and (why := handshake_fault(old.client, _host(url), tls)):
             yield _differs(new, f"with the certificates that reach {url} now, {why}")
+
+
+def _loaded(options: TlsOptions | None) -> ServerTls | None:
+    """Return a listener's TLS; None without one, or if its start makes the certificate."""
+    if options is None or (options.is_automatic and not os.path.exists(options.cert_file)):
+        return None
+    return ServerTls(options, SILENT)
 
 
 def _log_can_be_written(_old: Predecessor, new: Successor, _charge: Charge) -> Iterator[Finding]:

@@ -84,6 +84,16 @@ class Authority:
         return _signed(builder, self.key)
 
 
+def self_signed(key: PrivateKey, hosts: Collection[str], now_s: float, ttl_s: int) -> str:
+    """Return a server's certificate that is its own authority, so that clients can trust it."""
+    name = f"trine-auto-{fingerprint(key.public_key())[:12]}"
+    builder = _builder(name, key.public_key(), now_s, ttl_s, is_authority=True)
+    names = x509.SubjectAlternativeName(map(_alternative, sorted(hosts)))
+    builder = builder.add_extension(names, critical=False)
+    usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH])
+    return _signed(builder.add_extension(usage, critical=False).issuer_name(_named(name)), key)
+
+
 def new_key() -> PrivateKey:
     """Return a new private key."""
     return ec.generate_private_key(ec.SECP256R1())

@@ -106,14 +106,13 @@ def test_members_in_company_must_not_talk_in_plain_text_beyond_their_machine() -
     assert asked_for.listen_peer == (ListenUrl("http", host="10.0.0.5", port=2380),)
 
 
-def test_generated_certificates_for_peers_are_refused() -> None:
-    alone = configured("--listen-peer-urls=https://:2380", "--peer-auto-tls")
-    assert alone.listen_peer == ()
-    assert faults("--listen-peer-urls=https://:2380", "--peer-auto-tls",
-                  "--initial-cluster-state=existing") == (
-        "--listen-peer-urls=https://:2380: https://:2380: certificates are not generated; give "
-        "--peer-cert-file, --peer-key-file and --peer-trusted-ca-file.",
-    )  # fmt: skip
+def test_automatic_certificates_open_the_peer_port_and_name_the_checks_they_lack() -> None:
+    config = configured("--listen-peer-urls=https://:2380", "--peer-auto-tls", "--data-dir=d",
+                        "--peer-trusted-ca-file=ca", "--peer-client-cert-auth=false")  # fmt: skip
+    assert config.listen_peer == (ListenUrl("https", port=2380),)
+    assert config.peer_tls.files == ("d/fixtures/peer/cert.pem", "d/fixtures/peer/key.pem")
+    settings = [each.fields["setting"] for each in config.notices]
+    assert settings == ["--peer-auto-tls", "--peer-trusted-ca-file=ca"]
 
 
 def test_a_link_may_show_another_certificate_than_its_listener() -> None:

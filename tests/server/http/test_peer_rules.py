@@ -17,6 +17,8 @@ from tests.support.configured import configured
 HERE = PeerInfo("127.0.0.1:9", Role.PEER, "http://127.0.0.1:2380")
 REMOTE = PeerInfo("10.0.0.7:9", Role.PEER, "http://0.0.0.0:2380")
 MEMBER = PeerInfo("10.0.0.1:9", Role.PEER, is_secure=True, common_name="a")
+UNPROVEN = evolve(REMOTE, url="https://0.0.0.0:2380", is_secure=True, is_automatic=True)
+AUTO = "--peer-auto-tls"
 TLS = ("--cert-file=c", "--key-file=k")
 CERTIFIED = (*TLS, "--trusted-ca-file=ca", "--listen-client-urls=https://0.0.0.0:2379")
 BOTH = "--listen-client-urls=https://10.0.0.1:2379,http://127.0.0.1:2379"
@@ -56,6 +58,10 @@ def refusal(control, peer, route, **fields):
         ((*CERTIFIED, BOTH, PLAIN), False, REMOTE, CERTIFICATES, None),
         ((*TLS, "--listen-client-urls=https://0.0.0.0:1", PLAIN), False, REMOTE, None, None),
         ((PLAIN,), False, HERE, None, None),
+        ((AUTO,), False, UNPROVEN, CLOSED, CLOSED),
+        ((AUTO,), True, UNPROVEN, USERS, USERS),
+        ((*CERTIFIED, BOTH, AUTO), False, UNPROVEN, CERTIFICATES, CERTIFICATES),
+        (("--listen-client-urls=http://0.0.0.0:1", AUTO), False, UNPROVEN, None, None),
         ((PLAIN,), False, REMOTE, CLOSED, None),
         ((FILE,), False, HERE, CLOSED, CLOSED),
         (CERTIFIED, True, MEMBER, None, None),
