@@ -1,8 +1,8 @@
 """The command `trine jepsen`: run, drill, matrix, lives, check, cleanup, export.
 
 This module has the flags, messages and exit codes. It imports the modules that do the work only
-when they are needed. Exit codes: 0 passed, 1 a guarantee was broken or left undecided, 2 the
-harness failed or the arguments are invalid.
+when they are needed. Exit codes: 0 passed, 1 a guarantee was broken, 2 the harness failed or the
+arguments are invalid, 4 a check could not decide.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 EXIT_VERDICT: Final = 1
 EXIT_HARNESS: Final = 2
+EXIT_UNDECIDED: Final = 4
 MEMBERS_MAX: Final = 7
 
 _TIME = click.option(
@@ -64,8 +65,8 @@ _OUT = click.option(
 
 
 @click.group(
-    epilog="Exit codes: 0 passed, 1 a guarantee was broken or left undecided, "
-    "2 the harness failed or wrong usage.",
+    epilog="Exit codes: 0 passed, 1 a guarantee was broken, 2 the harness failed or wrong usage, "
+    "4 undecided.",
 )
 def jepsen() -> None:
     """Test real members, or any etcd-compatible cluster, under faults."""
@@ -299,7 +300,7 @@ def matrix(
     """Run each nemesis with each cluster size, and write one table."""
     from jepsen.environment.servers import Endpoints, server_of
     from jepsen.nemesis.selection import select_nemeses
-    from jepsen.runs.matrix import Cell, Matrix
+    from jepsen.runs.matrix import PASSED, UNDECIDED, Cell, Matrix
     from jepsen.workloads.catalogue import named
     from sim.workloads.own import is_file
 
@@ -321,17 +322,20 @@ def matrix(
     words += [f"--upgrade-to={_absolute(upgrade_to)}"] if upgrade_to else []
     words += ["--spare-known"] if spare_known else []
     cells = [Cell(size, name, workload) for name in nemesis.split(",") for size in sizes]
+    runs = Matrix(out.absolute(), cells, words, seconds, parallel, click.echo)
     try:
         with _interruptible():
-            passed = Matrix(out.absolute(), cells, words, seconds, parallel, click.echo).run()
+            passed = runs.run()
     except KeyboardInterrupt:
         click.echo(
             "interrupted: remaining processes end by themselves, or with trine jepsen cleanup"
         )
         sys.exit(EXIT_HARNESS)
-    click.echo(f"{'passed' if passed else 'FAILED'}: {out / 'index.html'}")
+    is_open = {each.outcome for each in runs.done} <= {PASSED, UNDECIDED}
+    outcome = "passed" if passed else "undecided" if is_open else "FAILED"
+    click.echo(f"{outcome}: {out / 'index.html'}")
     if not passed:
-        sys.exit(EXIT_VERDICT)
+        sys.exit(EXIT_UNDECIDED if is_open else EXIT_VERDICT)
 
 
 @jepsen.command(short_help="Play an operator's procedures and slips on real members.")
@@ -401,8 +405,8 @@ def lives(
 def check(history: Path, as_linear: bool, workload: str = "") -> None:
     """Check a history.jsonl, or Jepsen's history.edn of registers."""
     from jepsen.checkers.verdict import judge
-    from jepsen.workloads.catalogue import named
-    from sim.check.holes import earlier_revisions
+    from jepsen.workloads.catalogue import WORKLOADS, named
+    from sim.check.beginning import with_beginning
     from sim.histories.history_file import read_history
     from sim.workloads.own import require_file
 
@@ -412,13 +416,13 @@ def check(history: Path, as_linear: bool, workload: str = "") -> None:
                 _refuse("--workload needs a history.jsonl")
             _check_registers(history)
         read = read_history(history)
-        names = str(read.facts.get("workload", ""))
-        if not names and earlier_revisions(read):
-            _refuse(f"{history}: its cluster had earlier writes: record one from the first write")
         require_file(read, workload)
-        names = workload or names
+        # In a user's own history the facts are notes, which may name any workload.
+        recorded = str(read.facts.get("workload", ""))
+        is_known = recorded == "all" or {*recorded.replace("+", ",").split(",")} <= {*WORKLOADS}
+        names = workload or recorded * is_known
         workloads = [each.name for each in named(names)] if names else []
-        judgement = judge(read, workloads, as_linear=as_linear)
+        judgement = judge(with_beginning(read), workloads, as_linear=as_linear)
     except (ValueError, OSError) as error:
         _refuse(f"{history}: {error}")
     _show(judgement)
@@ -431,8 +435,10 @@ def _check_registers(history: Path) -> NoReturn:
         registers = registers_of(file)
     found = [words for calls in registers if (words := judge_register(calls))]
     counts = f"{sum(map(len, registers))} operations, {len(registers)} registers"
-    click.echo("\n".join([*found, f"{counts}: {'not clean' if found else 'clean'}"]))
-    sys.exit(EXIT_VERDICT if found else 0)
+    is_broken = any(words.startswith("FAIL") for words in found)
+    outcome = "not clean" if is_broken else "undecided" if found else "clean"
+    click.echo("\n".join([*found, f"{counts}: {outcome}"]))
+    sys.exit(EXIT_VERDICT if is_broken else EXIT_UNDECIDED if found else 0)
 
 
 @jepsen.command()
@@ -516,18 +522,19 @@ def _execute(asked: RunArguments) -> None:
     except KeyboardInterrupt:
         click.echo(f"interrupted; partial results are in {out}", err=True)
         sys.exit(EXIT_HARNESS)
-    click.echo(f"{'passed' if judgement.passed else 'FAILED'}: {out / 'index.html'}")
+    outcome = "passed" if judgement.passed else "FAILED" if judgement.violations else "undecided"
+    click.echo(f"{outcome}: {out / 'index.html'}")
     _show(judgement)
 
 
 def _show(judgement: Judgement) -> None:
-    """Print the table and the findings; exit with 1 unless the run passed."""
+    """Print the table and the findings; exit with 1 or 4 unless the run passed."""
     for line in judgement.table():
         click.echo(line)
     for finding in judgement.findings:
         click.echo(f"\n{finding.explain()}")
     if not judgement.passed:
-        sys.exit(EXIT_VERDICT)
+        sys.exit(EXIT_VERDICT if judgement.violations else EXIT_UNDECIDED)
 
 
 def _absolute(server: str) -> str:

@@ -2,7 +2,7 @@
 
 It holds options, messages and exit codes. Each command imports its modules when it runs, so that
 `--help` stays fast. Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or an error of the
-simulator, 3 a repeated seed ended differently.
+simulator, 3 a repeated seed ended differently, 4 a check could not decide.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ ENGINES: Final = ("perfect", "raft", "pysyncobj", "local")
 SEARCHES: Final = ("plain", "guided")
 EXIT_VERDICT: Final = 1
 EXIT_HARNESS: Final = 2
+EXIT_UNDECIDED: Final = 4
 SEEDS: Final = 1000
 COVERED_SEEDS: Final = 100
 
@@ -93,7 +94,7 @@ class _Commands(click.Group):
 @click.group(
     cls=_Commands,
     epilog="Exit codes: 0 clean, 1 a guarantee was broken, 2 wrong usage or simulator error, "
-    "3 a repeated seed ended differently.",
+    "3 a repeated seed ended differently, 4 undecided.",
 )
 def sim() -> None:
     """Test members in a deterministic simulator; a seed reproduces each failure."""
@@ -515,7 +516,8 @@ def shrink(
 def check(history: str, workload: str = "") -> None:
     """Check a saved history of the simulator or of real processes."""
     from sim.check import check as judge
-    from sim.check.holes import earlier_revisions
+    from sim.check.beginning import with_beginning
+    from sim.check.settings import bounds_of
     from sim.check.verdict import lines
     from sim.histories.history_file import read_history
     from sim.workloads.own import own_verdicts, require_file
@@ -525,15 +527,10 @@ def check(history: str, workload: str = "") -> None:
     try:
         read = read_history(history)
         require_file(read, workload)
+        bounds_of(read)
     except (ValueError, OSError) as error:
         _refuse("check", f"cannot read {history} as a history: {error}")
-    if earlier := earlier_revisions(read):
-        _refuse(
-            "check",
-            f"the cluster of {history} had made {earlier} revisions or more before it begins: "
-            "record a history from the first write of a new cluster",
-        )
-    verdicts = judge(read) + own_verdicts(workload, read)
+    verdicts = judge(with_beginning(read)) + own_verdicts(workload, read)
     otherwise = "undecided" if verdicts else "clean"
     for verdict in verdicts:
         for line in lines(verdict):
@@ -543,7 +540,7 @@ def check(history: str, workload: str = "") -> None:
         f"{len(read.calls)} operations, {len(read.watchers)} watchers: "
         f"{f'{len(violations)} guarantees broken' if violations else otherwise}"
     )
-    sys.exit(EXIT_VERDICT if verdicts else 0)
+    sys.exit(EXIT_VERDICT if violations else EXIT_UNDECIDED if verdicts else 0)
 
 
 @sim.command()

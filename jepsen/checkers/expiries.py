@@ -53,7 +53,7 @@ def judge_expiries(
 def expiries(timeline: Timeline) -> list[tuple[int, int]]:
     """Return the revisions at which a lease expired, each with the lease."""
     model, ends = timeline.model, list[tuple[int, int]]()
-    for rev in range(2, timeline.head + 1):
+    for rev in range(timeline.history.beginning.rev + 1, timeline.head + 1):
         changes = model.changes[rev]
         if timeline.writers[rev] is not None or not changes or any(kv.version for kv in changes):
             continue

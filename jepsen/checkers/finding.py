@@ -95,7 +95,7 @@ class Finding:
         kind = "FAIL" if self.is_violation else "OPEN"
         yield f"{kind} {self.klass} ({self.workload}) at {seconds(self.time_us)} s"
         yield f"  guarantee: {self.words}"
-        yield f"  broken by: {self.why}"
+        yield f"  {'broken by' if self.is_violation else 'undecided'}: {self.why}"
         for side in self.conflict:
             yield f"  - {side.who}"
             yield f"      saw {side.saw}"

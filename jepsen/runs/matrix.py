@@ -19,16 +19,17 @@ from attrs import define, field, frozen
 from jepsen.environment.servers import HERE
 
 PASSED, FAILED, HARNESS = "passed", "FAILED", "harness"
+UNDECIDED: Final = "undecided"
 COMMAND: Final = (sys.executable, "-m", "server.main", "jepsen", "run")
 """The beginning of every run's command line."""
-_WORDS: Final = {0: PASSED, 1: FAILED}
+_WORDS: Final = {0: PASSED, 1: FAILED, 4: UNDECIDED}
 SLACK_S: Final = 600
 """A run that exceeds its time by this much is ended."""
 _STYLE: Final = (
     "body{font:14px system-ui,sans-serif;margin:2em;color:#222;background:#fff}"
     "table{border-collapse:collapse}td,th{border:1px solid #ccc;padding:4px 10px;text-align:left;"
     "vertical-align:top}.passed{background:#e3f4e3}.FAILED{background:#f8d7d7}"
-    ".harness{background:#fbeecb}small{color:#555}"
+    ".harness,.undecided{background:#fbeecb}small{color:#555}"
 )
 
 

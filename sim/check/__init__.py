@@ -9,6 +9,7 @@ nothing of the product. The simulator and the harness over real processes share 
 
 import gc
 
+from sim.check.by_key import by_key
 from sim.check.by_log import by_log
 from sim.check.by_watch import by_watch, witness
 from sim.check.compacting import judge_compaction
@@ -28,7 +29,7 @@ from sim.check.promises import (
 from sim.check.settings import Bounds, bounds_of
 from sim.check.streams import judge_streams
 from sim.check.timeline import Timeline
-from sim.check.verdict import Verdict, explain
+from sim.check.verdict import UNDECIDED, Verdict, explain
 from sim.check.watching import judge_watches
 from sim.histories.history import History
 
@@ -70,6 +71,22 @@ def _judge(history: History, bounds: Bounds, found: Found) -> Timeline | None:
     judge_hashes(history, found)
     judge_rights(history, found)
     judge_streams(history, bounds, found)
+    if not history.beginning.doubt:
+        return _judge_in_order(history, bounds, found)
+    timeline = _judge_in_order(history, bounds, guessed := Found())
+    if not guessed.verdicts():
+        return timeline
+    if not by_key(history, found):
+        first, (rev, _, doubt) = guessed.verdicts()[0], history.beginning
+        why = (
+            f"the history does not show {doubt} at its first revision, {rev}, and a guess does not "
+            f"fit ({first.why}); begin it with a read of all keys that it uses"
+        )
+        found.add(UNDECIDED, why, first.conflict, first.time_us)
+    return None
+
+
+def _judge_in_order(history: History, bounds: Bounds, found: Found) -> Timeline | None:
     timeline = timeline_of(history, found)
     if timeline is not None:
         judge_watches(history, timeline, bounds, found)
@@ -86,7 +103,7 @@ def timeline_of(history: History, found: Found) -> Timeline | None:
     """
     if history.log is not None:
         return by_log(history, found)
-    witnessed = witness(history)
+    witnessed = witness(history) if history.beginning.rev == 1 else None
     if witnessed is not None:
         return by_watch(history, witnessed, found)
     return by_holes(history, found)

@@ -30,8 +30,12 @@ from sim.histories.ops import (
 
 
 def compactions_of(history: History) -> list[Compaction]:
-    """Return the compactions that clients requested, for a history without a log."""
-    found: list[Compaction] = []
+    """Return the compactions that clients requested, for a history without a log.
+
+    A used cluster may also have been compacted before the history began.
+    """
+    first = history.beginning.rev
+    found = [Compaction(first, 0, NEVER_US, 0, None)] if first > 1 else []
     for call in [each for each in history.calls if type(each[3]) is Compact]:
         if isinstance(call.op, Compact) and isinstance(call.result, CompactDone | Unknown):
             found.append(Compaction(call.op.rev, call.invoked_us, call.returned_us, 0, call))

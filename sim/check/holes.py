@@ -3,14 +3,19 @@
 Each acknowledged write has its revision. Any other revision is a hole: an operation of unknown
 outcome, or the end of a lease, must have made it. The search fills the holes in order, tries each
 candidate on the model, and goes back when a later result contradicts it. It is limited by a number
-of steps, not by time, so that a history always gets the same verdict.
+of steps, not by time, so that a history always gets the same verdict. If it finds no order soon,
+`sim.check.by_key` looks for a proof that there is none.
+
+In a used cluster a hole can also be a change of keys that the history does not use.
 """
 
 from bisect import bisect_left
+from typing import Final
 
 from attrs import define, field
 
 from sim.check import shape
+from sim.check.by_key import by_key
 from sim.check.by_watch import Explainers, doubles
 from sim.check.compacting import compactions_of
 from sim.check.equivalence import is_equivalent
@@ -23,22 +28,23 @@ from sim.check.verdict import Side
 from sim.check.wording import side
 from sim.histories.history import Call, History, Watcher
 from sim.histories.ops import (
-    Delete,
     DeleteDone,
     GrantDone,
     KeepAliveDone,
     Kv,
-    Put,
     PutDone,
     Range,
     RangeDone,
     Revoke,
-    Txn,
     TxnDone,
     TxnResult,
 )
 
 STEPS_MAX = 100_000
+"""Steps of the search, besides one for each acknowledged write."""
+_FIRST_STEPS: Final = 500
+_ELSEWHERE: Final = 0
+"""The filler that changes none of the history's keys. No lease has this id."""
 
 Filler = Call | int
 """What may have made a revision: a client's call, or the end of a lease (its id)."""
@@ -56,7 +62,7 @@ class _Place:
 
 @define
 class Order:
-    """The result of the search: the operation that made each revision, from revision 2 on."""
+    """The result of the search: the operation that made each revision after the beginning."""
 
     fillers: list[Filler] = field(factory=list[Filler])
     is_whole: bool = False
@@ -69,16 +75,30 @@ def by_holes(history: History, found: Found, *, steps_max: int = STEPS_MAX) -> T
     calls = sort_calls(history, frozenset())
     doubles(calls, found)
     head = _head(history)
+    if head - history.beginning.rev > len(history.calls) + STEPS_MAX:
+        if not by_key(history, found):
+            why = f"most revisions up to {head} are not the work of its calls"
+            found.add("linear/undecided", why, (), history.ended_us)
+        return None
     high = shown(history, head)
-    order = _Search(history, calls, head, high, Pictures(history)).run(steps_max)
-    if not order.is_whole:
+
+    def search(steps: int) -> Order:
+        order = _Search(history, calls, head, high, Pictures(history)).run(steps)
+        if order.is_whole or not history.watchers:
+            return order
         # A watcher may have got an event that never happened. Without the watchers there may be an
         # order.
-        other = _Search(history, calls, head, high, None).run(steps_max)
-        order = other if other.is_whole else order
+        other = _Search(history, calls, head, high, None).run(steps)
+        return other if other.is_whole else order
+
+    order = _Search(history, calls, head, high, Pictures(history)).run(min(steps_max, _FIRST_STEPS))
+    if not order.is_whole:
+        if not order.is_exhausted and by_key(history, found):
+            return None
+        order = search(steps_max)
     # If not all orders were tried, the best one proves nothing about single operations.
     is_proof = order.is_whole or order.is_exhausted
-    replay = _replayed(calls, order, found if is_proof else Found(), is_whole=order.is_whole)
+    replay = _replayed(calls, order, found if is_proof else Found(), _model(history))
     if not order.is_whole:
         _no_order(history, order, replay, found)
         return None
@@ -92,21 +112,12 @@ def by_holes(history: History, found: Found, *, steps_max: int = STEPS_MAX) -> T
     )
 
 
-def earlier_revisions(history: History) -> int:
-    """Return how many revisions, at least, the cluster had made before a history without a log.
-
-    A call makes one at most; that of a grant is the end of its lease.
-    """
-    answered = [call for call in history.calls if _rev(call)]
-    if history.log is not None or not answered:
-        return 0
-    first = min(answered, key=lambda call: (_rev(call), call.returned_us))
-    before = (call for call in history.calls if call.invoked_us <= first.returned_us)
-    return max(0, _rev(first) - 1 - sum(not isinstance(call.op, Range) for call in before))
+def _model(history: History) -> Model:
+    return Model(knows_leases=False).begin_at(history.beginning.rev, history.beginning.kvs)
 
 
 def _head(history: History) -> int:
-    head = 1
+    head = history.beginning.rev
     for call in history.calls:
         rev = call.result[0]
         if isinstance(rev, int):
@@ -128,9 +139,10 @@ class _Search:
     ) -> None:
         self.calls = calls
         self.pictures = pictures
+        self.first = history.beginning.rev
         self.head = head
         self.high = high
-        self.model = Model(knows_leases=False)
+        self.model = _model(history)
         self.explainers = Explainers(calls)
         self.evidence = _evidence(history, is_watched=pictures is not None)
         self.still = Still(history)
@@ -140,23 +152,27 @@ class _Search:
 
     def run(self, steps_max: int) -> Order:
         """Fill all holes, or as many as possible."""
-        best = Order()
+        best, first = Order(), self.first
+        same = 0  # So many places have what `best` has.
         if not self.replay.fits():
             best.is_exhausted = True
             return best
-        places = [_Place(2, self._fillers(2))] if self.head > 1 else []
-        for _ in range(steps_max):
+        places = [_Place(first + 1, self._fillers(first + 1))] if self.head > first else []
+        for _ in range(steps_max + len(self.calls.writes)):
             if not places:
-                best.is_exhausted = not best.is_whole and self.head > 1
-                best.is_whole = best.is_whole or self.head == 1
+                best.is_exhausted = not best.is_whole and self.head > first
+                best.is_whole = best.is_whole or self.head == first
                 return best
             place = places[-1]
             if not self._advance(place):
                 places.pop()
+                same = max(0, min(same, len(places) - 1))
                 self._take_back(places[-1] if places else None)
                 continue
-            if place.rev - 1 > len(best.fillers):
-                best.fillers = [each.taken for each in places if each.taken is not None]
+            if place.rev - first > len(best.fillers):
+                news = (each.taken for each in places[same:])
+                best.fillers[same:] = [each for each in news if each is not None]
+                same = len(places)
             if place.rev == self.head:
                 best.is_whole = True
                 return best
@@ -208,7 +224,7 @@ class _Search:
         known = self.calls.writes.get(rev)
         if known is not None:
             return [known]
-        fillers: list[Filler] = []
+        fillers: list[Filler] = [_ELSEWHERE] * (self.first > 1)
         told: set[object] = set()
         calls = self.explainers.every(self.evidence.get(rev))
         for call in sorted(calls, key=lambda call: call.invoked_us):
@@ -310,7 +326,10 @@ class Still:
 def apply_filler(model: Model, filler: Filler) -> bool:
     """Apply a candidate. Returns whether its client's result, if there is one, is correct."""
     if isinstance(filler, int):
-        model.revoke(filler)
+        if filler == _ELSEWHERE:
+            model.skip()
+        else:
+            model.revoke(filler)
         return True
     expected = model.apply(filler.op)
     result = filler.result
@@ -363,17 +382,17 @@ def _read(result: object) -> list[Kv]:
     return []
 
 
-def _replayed(calls: Calls, order: Order, found: Found, *, is_whole: bool) -> Replay:
+def _replayed(calls: Calls, order: Order, found: Found, model: Model) -> Replay:
     """Replay the order that was found, and report all errors in it."""
-    replay = Replay(calls, found, Model(knows_leases=False))
-    for rev, filler in enumerate(order.fillers, 2):
+    replay = Replay(calls, found, model)
+    for rev, filler in enumerate(order.fillers, model.rev + 1):
         replay.also[rev - 1] += calls.revokes.get(rev - 1, [])
         replay.close()
         apply_filler(replay.model, filler)
         if isinstance(filler, Call) and isinstance(filler.op, Revoke):
             calls.revokes[rev] = [call for call in calls.revokes.get(rev, []) if call != filler]
         replay.wrote(filler if isinstance(filler, Call) else None)
-    if is_whole:
+    if order.is_whole:
         replay.end()
     else:
         replay.close()
@@ -396,13 +415,8 @@ def _next_write(calls: Calls, replay: Replay) -> None:
 
 
 def _no_order(history: History, order: Order, replay: Replay, found: Found) -> None:
-    rev = len(order.fillers) + 2
+    rev = len(order.fillers) + history.beginning.rev + 1
     if not order.is_exhausted:
-        if (missed := _missed_put(history)) is not None:
-            put, read = missed
-            why = f"a read lacks the put of revision {_rev(put)}, in any order of the other writes"
-            found.add("durability/lost-write", why, (side(put), side(read)), read.returned_us)
-            return
         why = f"no order of the writes was found within the budget; the furthest ends before {rev}"
         found.add("linear/undecided", why, (replay.maker(rev - 1),), history.ended_us)
         return
@@ -414,26 +428,6 @@ def _no_order(history: History, order: Order, replay: Replay, found: Found) -> N
     sides = (replay.maker(rev - 1), *[side(call) for call in witnesses[:1]])
     time_us = witnesses[0].returned_us if witnesses else history.ended_us
     found.add("linear/no-order", why, sides or (Side("the run", "nothing"),), time_us)
-
-
-def _missed_put(history: History) -> tuple[Call, Call] | None:
-    """Return an acknowledged put, and a read of its key that must show it and does not."""
-    puts: dict[str, list[Call]] = {}
-    may_delete = False
-    for call in history.calls:
-        op = call.op
-        may_delete |= isinstance(op, Delete | Txn) or (isinstance(op, Put) and bool(op.lease))
-        if isinstance(op, Put) and isinstance(call.result, PutDone):
-            puts.setdefault(op.key, []).append(call)
-    for read in history.calls:
-        op, result = read.op, read.result
-        if isinstance(op, Range) and isinstance(result, RangeDone) and op == Range(op.key):
-            for put in puts.get(op.key, ()):
-                must_exist = not may_delete or _rev(put) == result.rev
-                is_missed = result.kvs[0].mod < _rev(put) if result.kvs else must_exist
-                if is_missed and _rev(put) <= result.rev:
-                    return put, read
-    return None
 
 
 def _rev(call: Call) -> int:

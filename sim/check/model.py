@@ -15,6 +15,7 @@ from operator import attrgetter, eq, gt, lt, ne
 from typing import Final, Protocol, TypeVar
 
 from sim.check import shape
+from sim.check.by_revision import up_to
 from sim.histories.ops import (
     PLAIN_RANGE,
     Compact,
@@ -78,6 +79,19 @@ class Model:
         self.leases: dict[int, int] = {}
         self.knows_leases = knows_leases
         self._ever: list[str] = []
+
+    def begin_at(self, rev: int, kvs: tuple[Kv, ...]) -> "Model":
+        """Give a new model a revision and the keys at it. It knows no earlier changes."""
+        self.rev, self.changes = rev, up_to(rev, self.changes[0])
+        for kv in kvs:
+            self._born(kv.key, kv)
+            self.live[kv.key] = kv
+        return self
+
+    def skip(self) -> None:
+        """Make a revision that changes none of the model's keys."""
+        self.changes.append(())
+        self.rev += 1
 
     def apply(self, op: Op) -> Result:
         """Apply an operation, and return the result that a client must get.

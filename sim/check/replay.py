@@ -14,6 +14,7 @@ from typing import Final
 from attrs import define, field
 
 from sim.check import shape
+from sim.check.by_revision import up_to
 from sim.check.equivalence import is_equivalent
 from sim.check.guarantees import Found
 from sim.check.model import Model, in_form, writes
@@ -109,8 +110,8 @@ class Replay:
         self.model = model
         self.calls = calls
         self.found = found
-        self.writers: list[Call | None] = [None, None]
-        self.low: list[int] = [0, 0]
+        self.writers: list[Call | None] = up_to(model.rev, None)
+        self.low: list[int] = up_to(model.rev, 0)
         self.bound_us = 0
         self.raiser: Call | None = None
         self.asked_us = 0

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from attrs import define, field
 
+from sim.check.by_revision import up_to
 from sim.check.model import Model
 from sim.histories.history import NEVER_US, Call, History
 
@@ -112,14 +113,20 @@ def falling(times: list[int]) -> list[int]:
 
 def shown(history: History, head: int) -> list[int]:
     """Return for each revision the first time at which a client had seen it or a later one."""
-    times = [NEVER_US] * (head + 1)
+    first = history.beginning.rev
+    skipped = first if first > 1 else 0
+    times = [NEVER_US] * (head + 1 - skipped)
     for _, _, _, _, _, returned_us, result in history.calls:
         rev = result[0]
-        if type(rev) is int and rev <= head and returned_us < times[rev]:
-            times[rev] = returned_us
+        if type(rev) is int and skipped <= rev <= head and returned_us < times[rev - skipped]:
+            times[rev - skipped] = returned_us
     for watcher in history.watchers:
         for seen in watcher.seen:
             rev = seen.events[-1].kv.mod if seen.events else seen.rev
-            if 0 <= rev <= head and seen.time_us < times[rev]:
-                times[rev] = seen.time_us
-    return falling(times)
+            if skipped <= rev <= head and seen.time_us < times[rev - skipped]:
+                times[rev - skipped] = seen.time_us
+    if not skipped:
+        return falling(times)
+    bounds = up_to(first, 0)
+    bounds.extend(falling(times)[1:])
+    return bounds

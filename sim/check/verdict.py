@@ -93,7 +93,7 @@ def lines(verdict: Verdict) -> Iterator[str]:
     kind = "FAIL" if verdict.is_violation else "OPEN"
     yield f"{kind} {verdict.klass} at {seconds(verdict.time_us)} s"
     yield f"  guarantee: {verdict.words}"
-    yield f"  broken by: {verdict.why}"
+    yield f"  {'broken by' if verdict.is_violation else 'undecided'}: {verdict.why}"
     for side in verdict.conflict:
         yield f"  - {side.who}"
         yield f"      saw {side.saw}"

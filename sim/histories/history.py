@@ -156,6 +156,15 @@ class Cache(NamedTuple):
     objects: tuple[tuple[str, int, str], ...]
 
 
+class Beginning(NamedTuple):
+    """The store before the first call. Files do not have it: `sim.check.beginning` infers it."""
+
+    rev: int = 1
+    kvs: tuple[Kv, ...] = ()
+    doubt: str = ""
+    """Something that the history uses and whose first state is a guess; "" if all is certain."""
+
+
 @define
 class History:
     """Everything recorded in one run."""
@@ -174,3 +183,4 @@ class History:
     healed_us: int = NEVER_US
     """When all faults had ended. From then on the checks expect the cluster to be available."""
     ended_us: int = 0
+    beginning: Beginning = field(factory=Beginning, kw_only=True)

@@ -188,7 +188,7 @@ def test_a_search_that_gives_up_is_undecided_and_no_violation() -> None:
     story = HistoryBuilder(logged=False)
     for number in range(6):
         story.call(1, Put(str(number), "1"), Unknown("deadline"))
-    story.call(2, Range("0", "\0"), RangeDone(4, (kv("x", "1", 4),), 1))
+    story.call(2, Range("0", "\0"), RangeDone(4, (kv("5", "1", 4),), 1))
     found = Found()
     assert by_holes(story.history, found, steps_max=5) is None
     [verdict] = found.verdicts()
