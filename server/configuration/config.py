@@ -176,6 +176,7 @@ class Config:
     has_user_certificates: bool = False
     """Whether the common name of a client's certificate is its user."""
     metrics_extensive: bool
+    metrics_prefixes: bool = False
     socket_reuse_port: bool
     wants_native: bool = True
     """Whether to use the native module, if it is built."""
@@ -248,6 +249,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
         encryption=encryption(read),
         has_user_certificates=read.truth("client-cert-auth"),
         metrics_extensive=metrics_extensive,
+        metrics_prefixes=read.truth("metrics-prefixes"),
         socket_reuse_port=read.truth("socket-reuse-port"),
         has_gateway=read.truth("enable-grpc-gateway"),
         access=Access(read.items("cors"), read.items("host-whitelist")),

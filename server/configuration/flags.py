@@ -742,6 +742,14 @@ _OBSERVATION: Final = Section(
             is_native=True,
         ),
         Flag(
+            "metrics-prefixes",
+            "bool",
+            "false",
+            "Keep the figures by resource and by limited prefix in /metrics while users are "
+            "enabled. Everyone who can scrape then sees the prefixes of all tenants.",
+            is_native=True,
+        ),
+        Flag(
             "log-level",
             "text",
             "info",

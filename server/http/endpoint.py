@@ -82,6 +82,7 @@ class HttpEndpoint:
         control: Control | None = None,
         reactor: Callable[[], Reactor] | None = None,
         last_report: Callable[[], Report | None] = lambda: None,
+        shows_prefixes: bool = False,
     ) -> None:
         """`make_gateway` is called at the first request to the gateway; None for no gateway.
 
@@ -98,6 +99,7 @@ class HttpEndpoint:
         """Answers the status page, and the vitals that other members ask for."""
         self.measure_machine = measure_machine
         self._last_report = last_report
+        self._shows_prefixes = shows_prefixes
         self._driver = driver
         self._services = services
         self._metrics = metrics
@@ -260,7 +262,9 @@ class HttpEndpoint:
                 member_id=self._identity.member_id,
                 cluster_version=ETCD_VERSION,
                 refresh=self.refresh,
-                more=(ResourceFamilies(self._driver.node, self._last_report),),
+                more=(
+                    ResourceFamilies(self._driver.node, self._last_report, self._shows_prefixes),
+                ),
             )
         return self._exposition.parts()
 

@@ -1,7 +1,8 @@
 """The families of /metrics that are labelled by resource or by limited prefix.
 
 Rule: the number of series is bounded. /metrics knows no users, so while auth is enabled it has no
-prefixes: only the fullest limit remains, without its name, for the alert.
+prefixes: only the fullest limit remains, without its name, for the alert. `--metrics-prefixes` lifts
+that.
 """
 
 from collections.abc import Callable, Iterator
@@ -41,12 +42,14 @@ class ResourceFamilies(Collector):
     _node: Node
     _last_report: Callable[[], Report | None]
     """What it gives then; None on a platform without a monitor."""
+    _shows_prefixes: bool = False
+    """Whether prefixes are shown although auth is enabled."""
 
     def collect(self) -> Iterator[Metric]:
         """Yield the families; cost O(resources + limits)."""
         quotas, room = self._node.quotas, self._node.room
         report = (None if quotas.is_report_short else self._last_report()) or quotas.report()
-        is_hidden = self._node.state.auth.enabled
+        is_hidden = self._node.state.auth.enabled and not self._shows_prefixes
         yield from _resources({} if is_hidden else report.resources)
         yield from _limits(fullest(report, FULLEST), is_hidden=is_hidden)
         yield CounterMetricFamily(

@@ -92,7 +92,7 @@ def assemble(
         port=handle, control=control.control, reactor=lambda: reactor,
         make_gateway=partial(_gateway, config, services, platform) if config.has_gateway else None,
         status_pages=monitor.status_page, measure_machine=monitor.measure,
-        last_report=monitor.last_report,
+        last_report=monitor.last_report, shows_prefixes=config.metrics_prefixes,
     )  # fmt: skip
     port = ClientPort(
         driver, services, encoder, settings=_http2_settings(config), http=endpoint,

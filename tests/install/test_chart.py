@@ -19,7 +19,7 @@ EVERYTHING = (
     "replicas=5,restore=latest,backup.url=s3://bucket/a,backup.endpoint=https://127.0.0.1:1,"
     "backup.stsEndpoint=https://127.0.0.1:2,backup.proxySecret=proxy,backup.region=here,"
     "backup.retention=3,monitoring.serviceMonitor=true,monitoring.rules=true,"
-    "monitoring.dashboard=true,spreading.nodes=preferred,nodeSelector.a=b"
+    "monitoring.dashboard=true,monitoring.tenants=true,spreading.nodes=preferred,nodeSelector.a=b"
 )
 
 
@@ -62,6 +62,7 @@ def test_trine_takes_the_command_of_a_member(run, values, size, tmp_path):
     config = configure(settings, host="trine-0", resolve=str)
     assert (verb, container["image"]) == ("serve", f"localhost/trine:{TRINE_VERSION}")
     assert (config.founding_faults, len(config.initial_cluster)) == ((), size)
+    assert config.metrics_prefixes == (values == EVERYTHING)
 
 
 def test_every_pod_has_the_restricted_profile(run):

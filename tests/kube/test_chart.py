@@ -157,6 +157,20 @@ def test_a_cluster_grows_shrinks_loses_a_volume_rolls_and_is_restored(cluster, t
             assert wait_for(lambda: kubectl.field(".status.replicas", "sts/trine") == "0")
             upgrade("stopped=false,restore=latest")
             assert clients.require(3, archived) > revision + 1_000_000
+
+            # The pods that are new now have the setting `restore`, and must join all the same.
+            clients.acknowledged[:] = archived
+            kubectl("delete", "pvc", "data-trine-3", "data-trine-4")
+            for size in (5, 1):
+                upgrade(f"replicas={size}")
+                settled(size)
+
+            # The planted fault for `served_empty`: nothing gives a single member its data back.
+            upgrade("restore=,backup.url=")
+            settled(1)
+            kubectl("delete", "pvc", "data-trine-0", "--wait=false")
+            kubectl("delete", "pod", "trine-0")
+            assert wait_for(lambda: clients.served_empty, PATIENCE_S)
         finally:
             clients.is_over.set()
         writing.result()

@@ -51,6 +51,8 @@ monitoring:
   serviceMonitor: false
   rules: false
   dashboard: false
+  # Figures by prefix, also while users are enabled.
+  tenants: false
   # Labels by which Prometheus selects the monitor and the rules.
   labels: {}
 

@@ -139,6 +139,9 @@ spec:
             - --backup-s3-ca-file=/etc/trine/s3-ca/ca.crt
             {{- end }}
             {{- end }}
+            {{- if .Values.monitoring.tenants }}
+            - --metrics-prefixes
+            {{- end }}
             {{- with .Values.restore }}
             - {{ print "--restore=" . | quote }}
             {{- end }}
