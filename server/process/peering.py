@@ -47,6 +47,7 @@ from server.directory.opening import (
     load_received,
     restored_for,
 )
+from server.directory.owner import require_owner
 from server.remedies import (
     Action,
     Step,
@@ -156,17 +157,8 @@ def require_own_directory(config: Config, opened: Opened) -> None:
 
     On each other's directories two members would both reach a third, and never each other.
     """
-    members, urls = opened.driver.node.state.members, set(config.advertise_peer)
-    own = members.get(opened.identity.member_id)
-    if own is None or own.name == config.name or urls & set(own.peer_urls):
-        return
-    for other in members.values():
-        if other.name == config.name and urls & set(other.peer_urls):
-            raise RefusedToStartError(
-                f"{config.data_dir} is the data directory of the member {own.name}, but name and "
-                f"peer URL are those of the member {other.name}",
-                do(Step(Action.MOUNT), note="The two may have been exchanged."),
-            )
+    members, own = opened.driver.node.state.members.values(), opened.identity.member_id
+    require_owner(config.data_dir, members, own, name=config.name, urls=config.advertise_peer)
 
 
 def _own_urls(config: Config) -> tuple[str, ...]:

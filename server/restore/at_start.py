@@ -24,6 +24,7 @@ from server.directory import layout
 from server.directory.disaster_recovery import Places, holding, rebuild, survivor
 from server.directory.done_at_start import FORCED, done_in, done_text
 from server.directory.opening import Directory
+from server.directory.owner import require_owner
 from server.directory.raising import NEVER, above_lost_writes
 from server.directory.records import write_text
 from server.directory.rejoining import Rejoin, rejoin
@@ -165,6 +166,9 @@ def _force(config: Config, where: Directory, log: Logger) -> None:
         return
     where.disk.make_directory(where.journal)  # A restored member has none before its first start.
     held, now_s = holding(Places(where.data, where.journal, where.disk)), time.time()
+    # A flag that was never removed has not taken effect on another member's volume.
+    urls = config.advertise_peer
+    require_owner(where.data, held.members, held.member_id, name=config.name, urls=urls)
     revision = above_lost_writes(held.revision, NEVER, int(1000 * now_s))
     facts = rebuild(
         where, survivor(held, config.advertise_peer), cluster_id=randbits(64),

@@ -70,7 +70,8 @@ def _configured(settings: Settings) -> Config:
     for flag in filter(read.given, _OF_OTHER_WAYS):
         read.wrong(flag, "a cluster with tokens sets this itself: drop it")
     if read.given("name") is not None and read.text("name") != name:
-        read.wrong("name", f"by its token or certificates this member is {name}: drop this setting")
+        advice = "if volumes were exchanged, give this member its own; otherwise drop this setting"
+        read.wrong("name", f"by its token or certificates this member is {name}: {advice}")
     defaults = {"name": name, "data-dir": data_dir}
     defaults.update(_urls(read, files, token))
     defaults.update(_certificates(read, files))
