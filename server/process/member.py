@@ -126,7 +126,8 @@ async def _run(
         _require_own(config, opened)
     except (JournalDamaged, StoreError, RefusedToStartError, OSError) as fault:
         sockets.close()
-        if (repair := damaged.restart_after(fault, config, platform.directory(config))) is None:
+        judge = partial(damaged.restart_after, fault, config, platform.directory(config))
+        if (repair := await platform.in_thread(judge)) is None:
             raise
         return repair
     except BaseException:
