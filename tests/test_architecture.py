@@ -49,6 +49,7 @@ OWNERS = {
         "sim/fuzzers/directory",
         "sim/fuzzers/links",
         "sim/fuzzers/storage",
+        "sim/lives/simulated",
         "sim/tier_2",
     },
     "bcrypt": {"net"},
@@ -62,6 +63,7 @@ OWNERS = {
         "server/client",
         "sim",
         "sim/batches",
+        "sim/lives",
     },
     "coverage": {"sim/batches"},
     "cronsim": {"server/configuration"},
@@ -82,13 +84,13 @@ OWNERS = {
         "sim/fuzzers/kv",
         "sim/fuzzers/storage",
     },
-    "grpc": {"jepsen/clients", "jepsen/nemesis", "server/client"},
+    "grpc": {"jepsen/clients", "jepsen/nemesis", "server/client", "sim/lives/simulated"},
     "h11": {"net/transport"},
     "hpack": {"net/http2"},
     "jwt": {"net/etcd"},
     "minio": {"server/destinations"},
     "lz4": {"net/backup", "net/peers", "server/archive"},
-    "outcome": {"net/transport", "sim/environment", "sim/tier_2"},
+    "outcome": {"net/transport", "sim/environment", "sim/lives/simulated", "sim/tier_2"},
     "prometheus_client": {"server/http"},
     "pysyncobj": {"net/raft/pysyncobj"},
     "rich": {"server", "server/cli", "server/cli/history", "sim/batches"},
@@ -111,6 +113,7 @@ OWNERS = {
         "sim/fuzzers",
         "sim/fuzzers/backup",
         "sim/fuzzers/membership",
+        "sim/lives/simulated",
         "sim/tier_2",
     },
     "urllib3": {"server/destinations"},
@@ -324,6 +327,8 @@ def test_no_error_is_caught_blindly() -> None:
         "server/archive/worker.py",
         "server/process/member.py",
         "sim/audit/raised.py",
+        "sim/lives/simulated/processes.py",  # Prints the traceback, as the interpreter does.
+        "sim/lives/simulated/system.py",  # Hands the error to a future, as a pool does.
     ]
 
 

@@ -337,7 +337,7 @@ class Steps:
                 fleet.await_ready(Promise.WORKS, "after it was added again")
 
     def take_over(self) -> None:
-        """Follow etcd's runbook: etcdutl restores a snapshot for each member."""
+        """Follow etcd's runbook: restore a snapshot for each member with etcd's tool."""
         fleet = self._fleet
         _needs(fleet.has_flags, "etcd's flags")
         backup = self._saved()

@@ -20,7 +20,7 @@ _LATE: Final = grpc.StatusCode.DEADLINE_EXCEEDED.value[0]
 _RECV_BYTES: Final = 1 << 16
 
 
-class _Failed(grpc.RpcError):
+class _Failed(grpc.RpcError):  # type: ignore[misc]  # grpc has no types for mypy
     """A call's status other than OK."""
 
     def __init__(self, code: int, text: str) -> None:
@@ -99,19 +99,19 @@ class Channel:
         self._socket: Socket | None = None
         self.http2 = Http2Client()
 
-    def unary_unary(self, path: str, **coders: Coder) -> _Method:
+    def unary_unary(self, path: str, **coders: Any) -> _Method:
         """Return a method with one request and one response."""
         return _Method(partial(self._begin, path, **coders))
 
-    def stream_unary(self, path: str, **coders: Coder) -> _Method:
+    def stream_unary(self, path: str, **coders: Any) -> _Method:
         """Return a method with several requests and one response."""
         return _Method(partial(self._begin, path, **coders), has_many=True)
 
-    def unary_stream(self, path: str, **coders: Coder) -> Callable[..., _Call]:
+    def unary_stream(self, path: str, **coders: Any) -> Callable[..., _Call]:
         """Return a method with one request and several responses."""
         return self.unary_unary(path, **coders).future
 
-    def stream_stream(self, path: str, **coders: Coder) -> Callable[..., _Call]:
+    def stream_stream(self, path: str, **coders: Any) -> Callable[..., _Call]:
         """Return a method whose requests may block."""
 
         def begin(requests: Iterable[Any], **options: Any) -> _Call:

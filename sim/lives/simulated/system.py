@@ -110,7 +110,7 @@ def _clocks(world: World) -> Swaps:
         ("server.management.readings", "Readings"),
     ):
         begin = getattr(import_module(module), name).__init__
-        named = begin.__kwdefaults__ or {}
+        named: dict[str, object] = begin.__kwdefaults__ or {}
         yield begin, "__kwdefaults__", {key: clocks.get(each, each) for key, each in named.items()}
         placed = begin.__defaults__ or ()
         yield begin, "__defaults__", tuple(clocks.get(each, each) for each in placed)

@@ -32,8 +32,8 @@ class _Thread:
         self._may_run, self._has_paused = threading.Lock(), threading.Lock()
         self._may_run.acquire()
         self._has_paused.acquire()
-        run = partial(copy_context().run, self._run, call)
-        threading.Thread(target=run, name="simulated", daemon=True).start()
+        run = partial(self._run, call)
+        threading.Thread(target=copy_context().run, args=(run,), daemon=True).start()
 
     def resume(self, result: outcome.Maybe[Any]) -> None:
         """Let the thread run until it blocks again or returns."""
@@ -61,7 +61,8 @@ async def in_thread(call: Callable[[], T]) -> T:
     thread.resume(outcome.Value(None))
     while thread.wanted is not None:
         result = await outcome.acapture(thread.wanted)
-        if isinstance(result, outcome.Error) and not isinstance(result.error, Exception):
+        error = getattr(result, "error", None)
+        if error is not None and not isinstance(error, Exception):
             while thread.wanted is not None:
                 thread.resume(outcome.Error(Ended()))
             result.unwrap()
