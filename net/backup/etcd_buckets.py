@@ -275,7 +275,7 @@ class Database:
             change_count=self._count,
             chain_hash=0,
             leases=[(lease, ttl_s, self.index) for lease, ttl_s in sorted(leases.items())],
-            alarms=self._alarms(),
+            alarms=self.stored_alarms(),
             members=self.members(),
             auth=with_lasting([*self._auth(), *self._settings()]) or (),
             raised_to=self._raised_to,
@@ -289,7 +289,8 @@ class Database:
             # etcd before 3.3 granted any TTL.
             yield lease.ID, min(max(lease.TTL, 1), LEASE_TTL_S_MAX)
 
-    def _alarms(self) -> list[tuple[int, int]]:
+    def stored_alarms(self) -> list[tuple[int, int]]:
+        """Return the alarms that etcd has raised."""
         found = (self._parsed(pb.AlarmMember, key) for key, _ in self.reader.items(b"alarm"))
         # etcd stores any number. A kind that no command can name could never be disarmed.
         kinds = range(ALARM_KIND_MAX + 1)

@@ -612,12 +612,16 @@ class Snapshots:
                 self._say(peer, End(offer.stream, True))
             self.give(SnapshotArrived(peer, StagedStore(self, result, result.state.applied_term)))
 
-        def progressed() -> None:
-            if receiving.peer and not receiving.part.waits_for_disk:
-                self._say(peer, SnapshotWritten(offer.stream, offer.size_bytes))
-
         work = IncrementalJob(self.stager.staging(receiving.part))
-        self._run_in_jobs("stage", LOAD_SLICES, work, staged, progressed)
+        self._run_in_jobs(
+            "stage", LOAD_SLICES, work, staged, lambda: self.report_loading(receiving)
+        )
+
+    def report_loading(self, receiving: _Receiving) -> None:
+        """Tell the sender that the load of its snapshot has made progress."""
+        offer = receiving.incoming.offer
+        if receiving.peer and not receiving.part.waits_for_disk:
+            self._say(receiving.peer, SnapshotWritten(offer.stream, offer.size_bytes))
 
     # The engine's decision.
 

@@ -74,7 +74,7 @@ def examine(
     if os.path.isdir(path):
         require_store_keys(disk, path)
         yield from _store(path, advance, disk)
-        yield from _journal(wal_dir or os.path.join(path, JOURNAL_DIRECTORY), disk)
+        yield from journal_findings(wal_dir or os.path.join(path, JOURNAL_DIRECTORY), disk)
         return
     try:
         with closing(disk.open(path, writable=False)) as file:
@@ -105,7 +105,8 @@ def _store(path: str, advance: Advance, disk: Disk) -> Iterator[Found]:
         yield Found("store", "pages, structure and history are consistent", is_damage=False)
 
 
-def _journal(directory: str, disk: Disk) -> Iterator[Found]:
+def journal_findings(directory: str, disk: Disk) -> Iterator[Found]:
+    """Yield what a check of the journal finds."""
     if not os.path.isdir(directory):
         what = f"{directory} is missing: normal after a restore, else the newest changes are lost"
         yield Found("journal", what, is_damage=False)

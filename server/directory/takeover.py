@@ -101,7 +101,7 @@ def take_over_in(where: Directory, log: Logger, now_s: int, config: Config | Non
         if (finished := settle(where)) is not None:
             return f"{data}/{finished.aside}"
         if inspect(disk, data).has_data and disk.exists(f"{data}/{layout.TOOK_OVER}"):
-            _require_left_over(where)
+            require_left_over(where)
             held.callback(hold_on(disk, database, alone=True).release)
             return _move_left_over(where, log, stamp)
         # It stays open, and so locked, until its files have moved.
@@ -154,7 +154,7 @@ def _log_dir(where: Directory) -> str:
     return usual if is_folder(where.disk, usual := f"{where.data}/{LOG}") else where.journal
 
 
-def _require_left_over(where: Directory) -> None:
+def require_left_over(where: Directory) -> None:
     """Refuse unless etcd's folder is the one that a release up to 0.2.0 took over and left."""
     data, disk = where.data, plain_of(where.disk)
     noted = read_text(disk, f"{data}/{layout.TOOK_OVER}").strip().rpartition(" ")[2]

@@ -303,15 +303,11 @@ def silence_ignores_election_timeout() -> Generator[None]:
 @found_by("transfers", seed=7, budget=20)
 def loads_report_no_progress() -> Generator[None]:
     """A member is silent while it loads a snapshot, so that its sender gives up a slow load."""
-    say = Snapshots._say
 
-    def quiet(snapshots: Snapshots, peer: int, message: stream.Message) -> None:
-        receiving = snapshots._receiving
-        is_loading = receiving is not None and receiving.incoming.is_whole
-        if not (is_loading and isinstance(message, stream.SnapshotWritten)):
-            say(snapshots, peer, message)
+    def quiet(_snapshots: Snapshots, _receiving: object) -> None:
+        """Say nothing."""
 
-    with swapped(Snapshots, "_say", quiet):
+    with swapped(Snapshots, "report_loading", quiet):
         yield
 
 

@@ -68,7 +68,7 @@ def backups_lose_their_alarms() -> Generator[None]:
     def none(_database: etcd_buckets.Database) -> list[tuple[int, int]]:
         return []
 
-    with swapped(etcd_buckets.Database, "_alarms", none):
+    with swapped(etcd_buckets.Database, "stored_alarms", none):
         yield
 
 
@@ -82,7 +82,7 @@ def archive_fills_the_disk() -> Generator[None]:
 @found_by("takeovers", SAFEKEEPING, seed=5, budget=5)
 def takeover_trusts_left_over_files() -> Generator[None]:
     """A start moves etcd's folder aside, although an etcd has written to it since the takeover."""
-    with swapped(takeover, "_require_left_over", _nothing):
+    with swapped(takeover, "require_left_over", _nothing):
         yield
 
 
@@ -93,7 +93,7 @@ def check_skips_the_journal() -> Generator[None]:
     def nothing_found(*_parts: object) -> Iterator[checking.Found]:
         return iter(())
 
-    with swapped(checking, "_journal", nothing_found):
+    with swapped(checking, "journal_findings", nothing_found):
         yield
 
 
