@@ -210,8 +210,7 @@ def configure(settings: Settings, *, host: str, resolve: Callable[[str], str] = 
     `host` is the name of this machine, advertised by a member that listens on all interfaces.
     `resolve` gives the address of a host name; by default names are compared as they are.
     """
-    read = Reader(settings, resolve=resolve)
-    _check_refused(read)
+    _check_refused(read := Reader(settings, resolve=resolve))
     data_dir = _data_dir(read, name := _name(read))
     listen_client, listen_http = _client_listeners(read), _listeners(read, _HTTP_URLS)
     listen_metrics, metrics_extensive = _metrics(read)
