@@ -405,7 +405,7 @@ def lives(
 def check(history: Path, as_linear: bool, workload: str = "") -> None:
     """Check a history.jsonl, or Jepsen's history.edn of registers."""
     from jepsen.checkers.verdict import judge
-    from jepsen.workloads.catalogue import WORKLOADS, named
+    from jepsen.workloads.catalogue import named
     from sim.check.beginning import with_beginning
     from sim.histories.history_file import read_history
     from sim.workloads.own import require_file
@@ -417,10 +417,7 @@ def check(history: Path, as_linear: bool, workload: str = "") -> None:
             _check_registers(history)
         read = read_history(history)
         require_file(read, workload)
-        # In a user's own history the facts are notes, which may name any workload.
-        recorded = str(read.facts.get("workload", ""))
-        is_known = recorded == "all" or {*recorded.replace("+", ",").split(",")} <= {*WORKLOADS}
-        names = workload or recorded * is_known
+        names = workload or str(read.facts.get("workload", ""))
         workloads = [each.name for each in named(names)] if names else []
         judgement = judge(with_beginning(read), workloads, as_linear=as_linear)
     except (ValueError, OSError) as error:

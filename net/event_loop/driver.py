@@ -299,7 +299,9 @@ class Driver:
                 self.writer.end_preparing()
             case PeerUp(peer) | PeerDown(peer):
                 is_up = type(given) is PeerUp
-                raft_inputs.append(raft.LinkUp(peer) if is_up else raft.LinkDown(*given))
+                has_timed_out = isinstance(given, PeerDown) and given.has_timed_out
+                link = raft.LinkUp(peer) if is_up else raft.LinkDown(peer, has_timed_out)
+                raft_inputs.append(link)
                 self._perform(self.node.step(core_inputs.Linked(peer, is_up)), self.node.now_ms)
             case SnapshotArrived(peer, staged):
                 self._staged_snapshots.add(staged)

@@ -34,7 +34,7 @@ class Finding(NamedTuple):
 
     def to_json(self) -> dict[str, object]:
         """Return it as `trine doctor -w json` prints it."""
-        return self._asdict() | {"ways": [] if self.ways is None else self.ways.to_json()}
+        return {**self._asdict(), "ways": [] if self.ways is None else self.ways.to_json()}
 
 
 def finding(

@@ -6,7 +6,6 @@ voter down that the quorum needs.
 
 from collections.abc import Iterator
 from functools import reduce
-from operator import or_
 from typing import Final, NamedTuple
 
 from core.cluster.disputes import FORKS, Matter
@@ -42,7 +41,7 @@ class _Side(NamedTuple):
     """Where a member that is in a dispute stands."""
 
     term: int
-    index: int
+    entry: int
     serves: bool
 
 
@@ -113,9 +112,9 @@ def histories(facts: Facts) -> Iterator[Finding]:
     if not sides:
         return
     told = "; ".join(
-        f"{facts.label_of(each)} is at entry {side.index:,} of term {side.term}, and "
+        f"{facts.label_of(each)} is at entry {side.entry:,} of term {side.term}, and "
         f"{'serves' if side.serves else 'has no quorum'}"
-        for each, side in sorted(sides.items(), key=lambda each: each[1].index)
+        for each, side in sorted(sides.items(), key=lambda each: each[1].entry)
     )
     alone = [e.id for e in facts.reports if any(o.matter == Matter.BEGAN_ALONE for o in e.refused)]
     # The volume hides what clients have written to the cluster of one.
@@ -126,7 +125,7 @@ def histories(facts: Facts) -> Iterator[Finding]:
     yield finding(
         "critical", "histories",
         f"The cluster has two histories, and each may hold writes that the other lacks: {told}.",
-        reduce(or_, ways) | do(*RESTORE_STEPS, when=When.RESTORE_INCOMPLETE, note=note),
+        reduce(Remedy.__or__, ways) | do(*RESTORE_STEPS, when=When.RESTORE_INCOMPLETE, note=note),
     )  # fmt: skip
 
 
@@ -149,7 +148,7 @@ def directories(facts: Facts) -> Iterator[Finding]:
             remedy = do(Step(Action.WAIT, detail=detail))
         else:
             problem += " Only a leader can replace it."
-            remedy = reduce(or_, (mounting(it), *_ways_back_to_copies(facts), RECOVER))
+            remedy = reduce(Remedy.__or__, (mounting(it), *_ways_back_to_copies(facts), RECOVER))
         yield finding("warning", "directory", problem, remedy, member)
     explained = _refusals(facts).keys() | _held_back(facts)
     for own in facts.reports:
@@ -274,7 +273,7 @@ def _way_to_quorum(facts: Facts) -> Remedy:
     if down := [each.id for each in voters if facts.is_down(each)]:
         ways.append(do(Step(Action.START, named(facts, *down))))
         ways.append(do(Step(Action.MEND_NETWORK), when=When.LASTS))
-    return reduce(or_, (*ways, *_ways_back_to_copies(facts), RECOVER, RESTORE))
+    return reduce(Remedy.__or__, (*ways, *_ways_back_to_copies(facts), RECOVER, RESTORE))
 
 
 def _mend_network(look_at: str, when: When = When.ALWAYS) -> Remedy:

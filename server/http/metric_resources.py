@@ -1,8 +1,8 @@
 """The families of /metrics that are labelled by resource or by limited prefix.
 
 Rule: the number of series is bounded. /metrics knows no users, so while auth is enabled it has no
-prefixes: only the fullest limit remains, without its name, for the alert. `--metrics-prefixes` lifts
-that.
+prefixes: only the fullest limit remains, without its name, for the alert. `--metrics-prefixes`
+lifts that.
 """
 
 from collections.abc import Callable, Iterator

@@ -94,8 +94,8 @@ class _Inference:
 
     def _first_change(self, key: str) -> float:
         """Return the revision of the first acknowledged change of a key."""
-        deleted = self.facts.first_deletion((key, "")) or float("inf")
-        return min([deleted, *self.facts.puts.get(key, ())])
+        deleted: float = self.facts.first_deletion((key, "")) or float("inf")
+        return float(min([deleted, *self.facts.puts.get(key, ())]))
 
     def _guess(self, key: str, compared: dict[str, int | str]) -> Kv | None:
         """Return a key's first state. `compared`: the fields that comparisons have shown."""
@@ -164,7 +164,7 @@ class _Inference:
         views = (
             view
             for view in (*self.complete.get(key, ())[:1], *self.complete.get("", ()))
-            if shape.covers(*view.span, key)
+            if shape.covers(view.span[0], view.span[1], key)
             and (not end or view.span[1] == shape.REST or shape.REST != end <= view.span[1])
         )
         view = min(views, key=lambda view: view.rev, default=None)

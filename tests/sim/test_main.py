@@ -102,7 +102,7 @@ def test_a_plan_file_of_rubbish_is_refused_by_line(tmp_path: Path) -> None:
     [
         (Put("u", "1"), 11, 11, 1, "FAIL durability/lost-write"),
         (Put("u", "1"), 9, 11, 1, "FAIL durability/lost-write"),
-        (Delete("k"), 9, 11, 4, "watchers: undecided"),
+        (Delete("k"), 2, 11, 4, "watchers: undecided"),
         (Put("u", "1"), 1_002, 1_002, 1, "FAIL durability/lost-write"),
     ],
 )

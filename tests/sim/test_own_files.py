@@ -96,7 +96,8 @@ def test_both_tools_judge_a_history_written_by_hand(tool):
         (HISTORY, 1, "FAIL"),
         (sound, 0, "clean|pass"),
         (unknown, 0, "clean|pass"),
-        (sound.replace("[2", "[1002"), 2, "from the first write"),
+        (sound.replace("[2", "[1002").replace("2,2,1", "2,1002,2"), 0, "clean|pass"),
+        (sound.replace("[2", "[1002"), 1, "FAIL"),
         (sound.replace('"Range"', '"Get"'), 2, "line 4: .*known: Range, Put"),
     ):
         Path("h.jsonl").write_text(text)

@@ -14,4 +14,5 @@ def test_prefixes_of_tenants_show_only_on_request(flags, tmp_path, etcdctl):
                      "user grant-role root root", "auth enable"):  # fmt: skip
             subprocess.run([etcdctl, f"--endpoints={member.endpoint}", *line.split()], check=True)
         shown = {k: v for k, v in member.metrics().items() if k.startswith("trine_resource_keys")}
-        assert shown == ({'trine_resource_keys{prefix="/tenant/pods/"}': 1} if flags else {})
+        series = 'trine_resource_keys{prefix="/tenant/pods/",resource="pods"}'
+        assert shown == ({series: 1} if flags else {})
