@@ -188,10 +188,10 @@ def test_a_move_that_was_killed_is_taken_back(way: str, source: Member, tmp_path
         _, told = process.communicate(timeout=PATIENCE_S)
     assert process.returncode == 9, told
     assert takes_writes(source) == (way in ("move.copied", "move.level"))
-    with pytest.raises(NotReadyError, match="take the move back with: trine move --abort"):
+    with pytest.raises(NotReadyError, match="To take the move back, run trine move --abort"):
         trine(data).start()
     again = command("move", f"--from={source.url}", f"--data-dir={data}", "--fence=corrupt-alarm")
-    assert "take the move back with: trine move --abort" in again.err
+    assert "To take the move back, run trine move --abort" in again.err
     back = command("move", f"--data-dir={data}", "--abort")
     assert (back.code, back.out) == (
         0, f"The move to {data} is taken back; the source takes writes.\n"
