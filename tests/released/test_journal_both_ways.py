@@ -15,7 +15,7 @@ import os, pickle, sys
 from random import Random
 from net import journal as package
 from sim.environment.disk import SimDisk
-from sim.fuzzers.storage.journal_model import pack
+from sim.fuzzers.journal_model import pack
 
 assert package.__file__.startswith(os.getcwd())
 left = []
