@@ -17,6 +17,8 @@ from typing import Any, Final, NamedTuple
 
 from attrs import Factory, evolve, field, frozen
 
+from net.file_names import CERTS
+
 
 class Action(StrEnum):
     """What a step does. `_WORDING` and `_COMMANDS` have the text of each."""
@@ -315,7 +317,7 @@ AFTER_DAMAGE: Final = START_EMPTY | RESTORE
 # Clusters with tokens, and in k8s-dqlite's way.
 
 _CREDENTIALS: Final = {
-    Joining.TOKENS: ("trine-certs",),
+    Joining.TOKENS: (CERTS,),
     Joining.DQLITE: ("cluster.crt", "cluster.key"),
 }
 _INIT_FILE: Final = (

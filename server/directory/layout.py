@@ -10,6 +10,7 @@ from typing import Final
 
 from net.file_names import (
     ACCEPTS_COPIES as ACCEPTS_COPIES,
+    CERTS as CERTS,
     ETCD_DATABASE as ETCD_DATABASE,
     ETCD_FOLDER as ETCD_FOLDER,
     ETCD_LOG as ETCD_LOG,
@@ -22,7 +23,6 @@ from net.file_names import (
 from net.store.files import is_of_a_generation, is_unfinished_copy
 
 BACKUP_SCRATCH: Final = "backup.tmp"
-CERTS: Final = "trine-certs"
 CONTROL_POINTER: Final = "control-path"
 CONTROL_SOCKET: Final = "control.sock"
 DONE_AT_START: Final = "done-at-start"

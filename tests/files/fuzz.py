@@ -26,7 +26,7 @@ from pathlib import Path
 from random import Random
 from types import FunctionType
 
-from net.backup import dqlite_log, kine
+from net.backup import dqlite_log, kine_rows
 from tests.files.targets import TARGETS, WORDS
 
 MEMORY_BYTES_MAX = 512 << 20
@@ -50,8 +50,8 @@ EXTREMES = (
     (1 << 64) - 1,
 )
 BUGS = {
-    "unchecked_types": ("kine_rows", kine, "_is_sound", lambda _row: True),
-    "endless_gaps": ("kine_rows", kine, "_GAPS_MAX", 1 << 63),
+    "unchecked_types": ("kine_rows", kine_rows, "_is_sound", lambda _row: True),
+    "endless_gaps": ("kine_rows", kine_rows, "_GAPS_MAX", 1 << 63),
     "trusted_sizes": (
         "dqlite_log", dqlite_log, "_at", lambda file, at, size: os.pread(file.fileno(), size, at),
     ),
